@@ -58,7 +58,7 @@ if (values.store === undefined) {
 
 async function measure(url: string): Promise<void> {
   await using app = await createApp({ store: url, tasks: [empty], beat: false });
-  await app.queues.configure(queue, { keep: { bytes: number("keep-mib", 1, 8_192) * MIB } });
+  await app.queues.set(queue, { keep: { bytes: number("keep-mib", 1, 8_192) * MIB } });
   const worker = await startWorker(url);
   const startedAt = performance.now();
   const elapsed = () => performance.now() - startedAt;

@@ -87,7 +87,7 @@ async function leftBy(name: string, id: string): Promise<readonly Entry[]> {
     beat: false,
   });
   await app.createWorker().start();
-  await (await app.enqueue(name, input, { id })).result();
+  await (await app.tasks.enqueue(name, input, { id })).result();
   const { entries } = storage.range(prefixRange(""), {});
   return entries.filter(({ key }) => !key.startsWith("expire/"));
 }

@@ -275,10 +275,10 @@ class Run {
     const app = await createApp({ store: this.#store, logger: false });
     for (const queue of QUEUES) {
       await app.queues.resume(queue);
-      await app.queues.configure(queue, { order: null, concurrency: null, keep: null });
+      await app.queues.set(queue, { order: null, concurrency: null, keep: null });
     }
     for (const { limit } of (await app.limits.list()).items) await app.limits.remove(limit);
-    const { schedules } = await app.schedules.list();
+    const { items: schedules } = await app.schedules.list();
     for (const { name } of schedules) await app.schedules.remove(name);
     await app.close();
     await this.#recorder.caughtUp(START_MS_MAX);

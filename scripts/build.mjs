@@ -136,7 +136,7 @@ async function arrangeTypes(work) {
   const used = new Set(entries.map((path) => join(folder, relative("dist", path))));
   for (const path of used) {
     const text = await readFile(path, "utf8");
-    // Editors strike these out and list them last; programs that use them still compile.
+    // Editors strike these out and list them last.
     await writeFile(path, text.replaceAll("@internal", "@deprecated Internal."));
     for (const [, target] of text.matchAll(/(?:from |import[ (])"(\.[^"]+)\.[jt]s"/g)) {
       const found = join(dirname(path), `${target}.d.ts`);

@@ -81,10 +81,10 @@ async function openRacks(store) {
   const app = await createApp({ store, tasks, logger: false });
   const roll = async () => {
     await app.createWorker({ concurrency: 10, queues: ["nodes"], drain: 0 }).start();
-    await app.enqueue("disk.format", { node: "store-a1", percent: 64 });
-    await app.enqueue("disk.scrub", { node: "store-b4", percent: 23 });
-    await app.enqueue("disk.scrub", { node: "store-c1", percent: 88 });
-    for (const node of ["store-a3", "store-b2"]) await app.enqueue("node.reboot", { node });
+    await app.tasks.enqueue("disk.format", { node: "store-a1", percent: 64 });
+    await app.tasks.enqueue("disk.scrub", { node: "store-b4", percent: 23 });
+    await app.tasks.enqueue("disk.scrub", { node: "store-c1", percent: 88 });
+    for (const node of ["store-a3", "store-b2"]) await app.tasks.enqueue("node.reboot", { node });
     await app.agents.drain("store-a5", { by: "anna", reason: "replacing a disk" });
     await agents.get("store-c4").stop();
     await sleep(10_000);
@@ -134,7 +134,7 @@ await runMain(async () => {
     await app.createWorker({ concurrency: 6, queues: ["default", "mail"], drain: 0 }).start();
     const people = Array.from({ length: 60 }, (_, n) => ({ to: `customer-${n}@example.org` }));
     await mail.delayMany(people);
-    await app.enqueue("report.monthly", { month: "May" }, { queue: "reports" });
+    await app.tasks.enqueue("report.monthly", { month: "May" }, { queue: "reports" });
     const order = await fulfil.delay({ to: "customer-1@example.org", total: 49 }, { id: "A-19" });
     await order.result();
     const files = Array.from({ length: 14 }, (_, n) => ({ file: `cat-${n}.jpg` }));

@@ -7,8 +7,7 @@ import { readdirSync, readFileSync } from "node:fs";
 const ROOT = new URL("..", import.meta.url);
 
 /** They read the sources or the manual, and run none of it. */
-const CHECKING =
-  /^test\/(repo\/tidy\/|repo\/docs\/(manual|contents|skill)\.|system\/compat\/user-types)/;
+const CHECKING = /^test\/repo\/(tidy\/|docs\/(manual|contents|skill)\.)/;
 const UNIT_OR_FEATURE = /^(src|test\/features)\//;
 /** Features whose tests need processes or sockets. Only their smoke tests are quick. */
 const NOT_IN_MEMORY = /^test\/features\/(agents|ai|cli|commands|dashboard|grpc|http|isolation)\//;

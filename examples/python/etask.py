@@ -5,12 +5,10 @@
     print(task_id.created, client.result(task_id, timeout=timedelta(minutes=10)))
 
 Options have the names of the API, such as idPrefix. Write in_ for the option "in". A datetime needs
-a time zone. Every duration is a timedelta. A bare number is deprecated: it means seconds for
-`patience` and in `result`, and milliseconds elsewhere.
+a time zone. Every duration is a timedelta.
 """
 
 import http.client
-import inspect
 import json
 import math
 import time
@@ -196,7 +194,7 @@ def _task_id(receipt):
 
 
 def _options(fields):
-    """Gives options the names of the API, and warns of bare numbers. Payloads stay as they are."""
+    """Gives options the names of the API, and refuses bare numbers. Payloads stay as they are."""
     if isinstance(fields, list):
         return [_options(each) for each in fields]
     if not isinstance(fields, dict):
@@ -208,28 +206,20 @@ def _options(fields):
         if member:
             value = value.get(member) if isinstance(value, dict) else None
         if type(value) in (int, float):
-            _warn_of_number(path, value, "milliseconds")
+            raise _not_a_duration(path, value)
     for name in named.keys() & {"items", "change", "filter"}:
         named[name] = _options(named[name])
     return named
 
 
 def _seconds(name, duration):
-    if isinstance(duration, timedelta):
-        return duration.total_seconds()
-    if not isinstance(duration, (int, float)):
-        raise TypeError(f"{name} must be a timedelta; got {duration!r}.")
-    _warn_of_number(name, duration, "seconds")
-    return duration
+    if not isinstance(duration, timedelta):
+        raise _not_a_duration(name, duration)
+    return duration.total_seconds()
 
 
-def _warn_of_number(name, number, unit):
-    # The warning points at the first caller outside this file.
-    frame, level = inspect.currentframe(), 1
-    while frame and frame.f_globals is globals():
-        frame, level = frame.f_back, level + 1
-    message = f"A bare number for {name} is deprecated. Pass timedelta({unit}={number})."
-    warnings.warn(message, DeprecationWarning, stacklevel=level)
+def _not_a_duration(name, value):
+    return TypeError(f"{name} must be a timedelta, such as timedelta(seconds=30); got {value!r}.")
 
 
 def _given(**fields):

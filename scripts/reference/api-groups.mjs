@@ -1,5 +1,5 @@
 // Sorts the exports of each module into the groups of the API reference. What users need comes
-// first; errors, the store's internals and deprecated names come last.
+// first; errors and the store's internals come last.
 
 import { ReflectionKind } from "typedoc";
 import { Refusal } from "../setup.mjs";
@@ -28,9 +28,8 @@ const FUNCTIONS = "Functions and classes";
 const TYPES = "Other types";
 const ERRORS = "Errors";
 const INTERNALS = "Store internals";
-const DEPRECATED = "Deprecated";
 const MENTIONED = "Not exported";
-const APART = [ERRORS, INTERNALS, DEPRECATED, MENTIONED];
+const APART = [ERRORS, INTERNALS, MENTIONED];
 const ORDER = [...Object.keys(LEADING), FUNCTIONS, TYPES, ...APART];
 
 const CALLABLE = [ReflectionKind.Function, ReflectionKind.Class];
@@ -39,7 +38,7 @@ const namesIn = (text) => text.split(/\s+/);
 const LISTED = [...Object.values(LEADING), ERROR_BASICS, STORE_INTERNALS].flatMap(namesIn);
 
 /**
- * Groups the exports of all modules, and moves deprecated members to the end of their class.
+ * Groups the exports of all modules.
  * Returns the exports that stand apart. `group(title, children)` makes a group.
  */
 export function groupApi(project, group) {
@@ -53,13 +52,6 @@ export function groupApi(project, group) {
     const membersOf = (title) => sorted.filter((each) => titleOf(each) === title);
     module.groups = ORDER.map((title) => group(title, membersOf(title))).filter(hasMembers);
   }
-  for (const each of exported.filter(({ groups }) => groups)) {
-    const deprecated = each.children.filter(isDeprecated);
-    for (const kept of each.groups) {
-      kept.children = kept.children.filter((member) => !deprecated.includes(member));
-    }
-    each.groups = [...each.groups, group(DEPRECATED, deprecated)].filter(hasMembers);
-  }
   return new Set(exported.filter((each) => APART.includes(titleOf(each))));
 }
 
@@ -67,7 +59,6 @@ function titleOf(reflection) {
   const { name } = reflection;
   const isIn = (names) => namesIn(names).includes(name);
   if (name === "mentioned types") return MENTIONED;
-  if (isDeprecated(reflection)) return DEPRECATED;
   if (isIn(STORE_INTERNALS)) return INTERNALS;
   if (name.endsWith("Error") && /^[A-Z]/.test(name)) return ERRORS;
   if (isIn(ERROR_BASICS)) return ERRORS;
@@ -79,11 +70,6 @@ function titleOf(reflection) {
 function rankOf({ name, signatures }) {
   if (LISTED.includes(name)) return LISTED.indexOf(name);
   return LISTED.length + (signatures ? 0 : 1);
-}
-
-function isDeprecated(reflection) {
-  const comments = [reflection.comment, reflection.signatures?.[0]?.comment];
-  return comments.some((comment) => comment?.getTag("@deprecated"));
 }
 
 function hasMembers({ children }) {

@@ -21,10 +21,10 @@ export const CORE = [
   "test/stores/conformance/etcd-3.5.test.ts",
   "test/stores/conformance/memory.test.ts",
   "test/stores/conformance/postgres.long.test.ts",
-  // The data of all earlier releases, and the API of the previous one.
+  // The data of all earlier releases, and the programs of the previous one.
   "test/system/compat/stored-data.test.ts",
   "test/system/compat/copied-stores.long.test.ts",
-  "test/system/compat/surface.long.test.ts",
+  "test/system/compat/previous-programs.long.test.ts",
   "test/repo/package/package.long.test.ts",
   "test/features/cli/first-hour.long.test.ts",
   "test/system/sim/modes.test.ts",

@@ -204,7 +204,7 @@ export class Operator {
     if (!app) return;
     const id = `${kind}-${String(this.ids.length).padStart(2, "0")}`;
     this.ids.push(id);
-    await this.run(`enqueue ${id}`, () => app.enqueue(kind, input, { id }));
+    await this.run(`enqueue ${id}`, () => app.tasks.enqueue(kind, input, { id }));
   }
 
   /** A third of all jobs choose their node by labels. */

@@ -260,16 +260,16 @@ async function performs(act: Act, doer: Doer): Promise<void> {
     case "enqueue many":
       return enqueueMany(act, app);
     case "cancel":
-      return void (await app.broker.cancel(act.id, { grace: act.graceMs }));
+      return void (await app.tasks.cancel(act.id, { grace: act.graceMs }));
     case "update":
       ledger.moved.add(act.id);
       return void (await app.broker.update(act.id, act.change));
     case "retry":
-      return void (await ledger.retrying(act.id, app.broker.retry(act.id)));
+      return void (await ledger.retrying(act.id, app.tasks.retry(act.id)));
     case "signal":
-      return void (await app.broker.signal(act.id, SIGNAL, act.value ?? 1, act.options));
+      return void (await app.tasks.signal(act.id, SIGNAL, act.value ?? 1, act.options));
     case "retry many":
-      return void (await app.broker.retryMany({ queue: act.queue, limit: 5 }));
+      return void (await app.tasks.retryMany({ queue: act.queue, limit: 5 }));
     case "remove":
       ledger.removed.add(act.id);
       return void (await app.broker.remove(act.id));
@@ -283,7 +283,7 @@ async function performs(act: Act, doer: Doer): Promise<void> {
       ledger.purged.add(act.queue);
       return purge(act.queue, app);
     case "configure":
-      return void (await app.queues.configure(act.queue, act.options));
+      return void (await app.queues.set(act.queue, act.options));
     case "schedule":
       return schedule(act, doer);
     case "unschedule":
@@ -335,8 +335,8 @@ async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void
   try {
     const handle =
       act.name === DECLARED
-        ? app.backend.handle(await enqueueByName(act, doer))
-        : await app.enqueue(act.name, input, options);
+        ? app.services.handle(await enqueueByName(act, doer))
+        : await app.tasks.enqueue(act.name, input, options);
     order.answer = { kind: handle.created ? "created" : "joined", id: handle.id };
     doer.note(`order ${input.n} ${order.answer.kind} ${handle.id}`);
     // A joined task may have ended, and a task named by a throttle may be gone.
@@ -365,8 +365,8 @@ async function wait({ id, since }: Act & { kind: "wait" }, doer: Doer): Promise<
   const { app, clock, process, ledger } = doer;
   const handle =
     since === undefined
-      ? app.handle(id)
-      : app.backend.handle({ id, revision: since, created: true });
+      ? app.tasks.handle(id)
+      : app.services.handle({ id, revision: since, created: true });
   const waiting = {
     id,
     process,

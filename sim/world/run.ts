@@ -349,7 +349,7 @@ class World {
     const [app] = [...this.#actors.values()].flatMap((actor) => actor.app ?? []);
     if (!app) return this.fail("I15", "world", "no process has started");
     const opened = Promise.all(QUEUES.map((queue) => app.queues.resume(queue)));
-    const quiet = app.schedules.list().then(async ({ schedules }) => {
+    const quiet = app.schedules.list().then(async ({ items: schedules }) => {
       for (const { name } of schedules) await app.schedules.remove(name);
     });
     const calm = Promise.all([opened, quiet, resumeLimits(app.limits)]);

@@ -88,7 +88,7 @@ function enqueue(
   input: Partial<Input> = {},
 ): Promise<TaskHandle> {
   const moves = Array.from({ length: 1 + chance.below(3) }, (): Move => chance.pick(MOVES));
-  return app.enqueue(
+  return app.tasks.enqueue(
     chance.pick(KINDS),
     { n: 0, moves, ...input },
     { queue: QUEUE, retention: RETENTION_MS, ...options },

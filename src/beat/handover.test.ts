@@ -12,10 +12,6 @@ import { runHeartbeat } from "./heartbeat.ts";
 import { type Loops, runLeader } from "./leader.ts";
 
 const KEPT_MS = 180_000;
-/** A leader that knows no handover. */
-const HEARTBEAT_ONLY: Loops = {
-  runHeartbeat: ({ handover: _, ...beat }, signal) => runHeartbeat(beat, signal),
-};
 
 function setup() {
   const time = createVirtualClock();
@@ -63,10 +59,9 @@ test.each([114_000, 19_000, 2_000])("leaders of %i ms compact, and never early",
   }
 });
 
-test("compaction goes on after a leader without a handover, and while writes fail", async () => {
+test("compaction goes on while writes fail", async () => {
   const { store, compactions, lead } = setup();
   await lead(175_000);
-  await lead(1_000, HEARTBEAT_ONLY);
   store.commit = () => Promise.reject(new StoreFullError("The store is full.", "no"));
   await lead(15_000 + KEPT_MS);
   expect(compactions).toHaveLength(2);
@@ -85,7 +80,7 @@ test("a copied or damaged handover does not count", async () => {
   }
 });
 
-test("a wait counts half under later leaders, and not after one without a handover", async () => {
+test("a wait counts half under later leaders", async () => {
   const { lead } = setup();
   const waited: number[] = [];
   const loops: Loops = {
@@ -93,6 +88,6 @@ test("a wait counts half under later leaders, and not after one without a handov
     wait: async (beat) =>
       void waited.push((await handoverOf(beat)).stopwatchesOf("agents").measureMs("a")),
   };
-  for (const each of [loops, loops, loops, HEARTBEAT_ONLY, loops]) await lead(41_000, each);
-  expect(waited).toEqual([0, 20_000, 40_000, 0]);
+  for (let term = 0; term < 3; term += 1) await lead(41_000, loops);
+  expect(waited).toEqual([0, 20_000, 40_000]);
 });

@@ -257,7 +257,7 @@ function resolveTaskOptions(
   const { settings, expiresInMs } = resolveDelayOptions("run" in task ? task : undefined, merged);
   requireExpiryAfterJitter(expiresInMs, jitterMs);
   warnOfNoAttempts(merged.retry, () => `retry of a schedule of ${task.name}`);
-  // compat(api): `delay` refuses this, but released schedules must keep running.
+  // compat(data): `delay` refuses this, but a stored schedule may have it, and must stay editable.
   if (settings.whileDrained && "run" in task && !Object(task).callsAgent) {
     const warning =
       `whileDrained of a schedule of ${task.name} is ignored, because it only applies to an ` +

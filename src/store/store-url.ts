@@ -129,8 +129,8 @@ function directoryOf(path: string): string {
   if (/^(~|\$[{A-Za-z_]|%\w+%)/.test(expanded)) {
     throw malformed(`only ~/ is expanded in ${shown(path)}; write the full path or, ${literally}`);
   }
-  // compat(api): earlier versions did not expand the tilde, and their tasks must not be left behind
-  // unnoticed.
+  // compat(data): earlier versions stored their tasks in a folder named `~`, which must not be
+  // left behind unnoticed.
   if (expanded !== path && existsSync(path)) {
     throw malformed(
       `${path} expands to ${expanded}, but ${resolve(path)} also exists; move it there or, ` +

@@ -39,8 +39,8 @@ export interface Level {
 /**
  * A version that knows a level knows all before it, and a task is stored at the last level that it
  * needs. Tasks with limits wait under `9/` at every level: an older worker that finds a newer task
- * there reports its record and skips it. compat(data): the next level must have version 5, shard
- * 890 and the marker `.`, because key ranges go from the lowest shard and marker to the highest.
+ * there reports its record and skips it. compat(data): stored tasks fix these four levels. Add
+ * no other: a new feature needs a layout of the store instead (`records/meta.ts`).
  */
 export const LEVELS: readonly Level[] = [
   { version: 1, marker: "", shard: 0, needs: () => true },

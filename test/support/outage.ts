@@ -59,7 +59,7 @@ export async function expectToSurvive(store: string, outage: Outage): Promise<vo
   const worker = app.createWorker({ ...options, concurrency: 3 });
   await worker.start();
   const { id } = worker;
-  const handles = await Promise.all(tasks.map(({ name }) => app.enqueue(name, {})));
+  const handles = await Promise.all(tasks.map(({ name }) => app.tasks.enqueue(name, {})));
   await vi.waitUntil(() => signals.length === 3, WAIT);
 
   await outage.begin();

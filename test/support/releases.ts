@@ -34,15 +34,11 @@ export async function buildRelease(version: keyof typeof COMMITS): Promise<strin
   // Vitest leaves the modules below `.cache/programs` to Node.
   const folder = join(ROOT, ".cache/programs", `release-${commit}`);
   if (existsSync(folder)) return folder;
-  await run("git", ["cat-file", "-e", commit], { cwd: ROOT }).catch(() => {
-    throw new MissingProgram(commit, `commit ${commit} is missing; run git fetch --unshallow`);
-  });
   await mkdir(dirname(folder), { recursive: true });
   const draft = await mkdtemp(`${folder}.`);
   try {
     const paths = ["src", "web", "scripts", "package.json", "tsconfig.json", "tsconfig.build.json"];
-    await run("git", ["archive", "-o", join(draft, "source.tar"), commit, ...paths], { cwd: ROOT });
-    await run("tar", ["-xf", "source.tar"], { cwd: draft });
+    await copyFromRelease(version, paths, draft);
     await symlink(join(ROOT, "node_modules"), join(draft, "node_modules"));
     // Run as a program, the script would install its packages over the current ones.
     const build = 'import("./scripts/build.mjs").then(({ build }) => build())';
@@ -55,4 +51,22 @@ export async function buildRelease(version: keyof typeof COMMITS): Promise<strin
   } finally {
     await rm(draft, { recursive: true, force: true });
   }
+}
+
+/**
+ * Writes these files and folders of a release into `folder`.
+ *
+ * @throws MissingProgram if the clone lacks the commit.
+ */
+export async function copyFromRelease(
+  version: keyof typeof COMMITS,
+  paths: readonly string[],
+  folder: string,
+): Promise<void> {
+  const commit = COMMITS[version];
+  await run("git", ["cat-file", "-e", commit], { cwd: ROOT }).catch(() => {
+    throw new MissingProgram(commit, `commit ${commit} is missing; run git fetch --unshallow`);
+  });
+  await run("git", ["archive", "-o", join(folder, "source.tar"), commit, ...paths], { cwd: ROOT });
+  await run("tar", ["-xf", "source.tar"], { cwd: folder });
 }

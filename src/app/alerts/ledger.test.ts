@@ -91,18 +91,6 @@ test.each([
   expect(posts.flatMap(({ findings }) => findings)).toHaveLength(2);
 });
 
-test("alerts: one that 0.7.0 has stored without its error stays open, and hides no other", () => {
-  const failed = (key: string, formerKey?: string) => ({
-    ...slow(key),
-    key,
-    [INTERNAL]: { formerKey },
-  });
-  const old = [failed("mail")];
-  const [first, second] = [failed("mail declined", "mail"), failed("mail refused")];
-  expect(postsOf((n) => (n < 9 ? old : [first]))).toEqual(["1 warning"]);
-  expect(postsOf((n) => (n < 9 ? old : [first, second]))).toEqual(["1 warning", "10 warning"]);
-});
-
 test("alerts: an incident whose tasks were once unsafe to retry stays so", () => {
   const failed = (mayRetry: boolean, since: string) => [
     { ...slow(), [INTERNAL]: { incident: { filter: { name: "pay", since }, mayRetry } } },

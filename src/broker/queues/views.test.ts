@@ -1,10 +1,13 @@
 import { expect, test } from "vitest";
 import { Broker } from "../../app/model.ts";
+import { TaskServices } from "../../app/task-services.ts";
 import type { Random } from "../../base/values/random.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { keyPresent, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { withoutCodec } from "../../store/views.ts";
 import { resolveDelayOptions } from "../../task/define/enqueue-options.ts";
+import { Registry } from "../../task/define/registry.ts";
 import { inFlightKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { listRunning } from "../../task/read/running-view.ts";
@@ -30,7 +33,8 @@ function setup(): Bundle {
   const clock = createVirtualClock();
   const store = createMemoryStorage({ clock }).open();
   const random: Random = createSeededRandom(1);
-  const broker = new Broker(store, { clock, random }, 1_000);
+  const services = new TaskServices(withoutCodec(store), { clock, random }, 1_000, {});
+  const broker = new Broker(services, new Registry([]));
   const write = (key: string, record: object) =>
     store.commit([{ guards: [], writes: [put(key, encodeRecord(record))] }]);
   return {
@@ -61,9 +65,9 @@ function setup(): Bundle {
 }
 
 test("queues: a store without anything has none", async () => {
-  const { broker } = setup();
-  expect(await broker.queues()).toEqual([]);
-  expect(await broker.workers()).toEqual([]);
+  const { store } = setup();
+  expect(await listQueues(store, 0)).toEqual([]);
+  expect(await listWorkers(store)).toEqual([]);
 });
 
 test("queues: each shows its depth, the age of its oldest task, and who works on it", async () => {
@@ -129,7 +133,7 @@ test("queues: keys under ready/ that are not ours hide no queue", async () => {
 });
 
 test("running: counts by worker and by queue what the tasks' own states say", async () => {
-  const { store, broker, clock, enqueue, register, takeAll } = setup();
+  const { store, clock, enqueue, register, takeAll } = setup();
   await register("w1", ["mail", "disk"]);
   await register("w2", ["mail"]);
   await enqueue("a", "mail");
@@ -153,11 +157,11 @@ test("running: counts by worker and by queue what the tasks' own states say", as
   expect((await listRunning(store, { worker: "w2" })).tasks.map(({ id }) => id)).toEqual(["d"]);
   const ofOne = await listRunning(store, { queue: "disk", looks: 1 });
   expect(ofOne).toMatchObject({ tasks: [{ id: "c" }], complete: true });
-  expect((await broker.workers()).map(({ id, running: n }) => [id, n])).toEqual([
+  expect((await listWorkers(store)).map(({ id, running: n }) => [id, n])).toEqual([
     ["w1", 3],
     ["w2", 1],
   ]);
-  expect((await broker.queues()).map(({ queue, running: n }) => [queue, n])).toEqual([
+  expect((await listQueues(store, 0)).map(({ queue, running: n }) => [queue, n])).toEqual([
     ["disk", 1],
     ["mail", 3],
   ]);

@@ -7,8 +7,7 @@
  * An unsupported field is refused and never ignored, because it may be the one that was meant to
  * prevent harm, such as `dryRun` or `revision`.
  *
- * compat(api): the route and the action names have been released, so they stay although the
- * operations have other names.
+ * The route and its actions are public: `docs/dashboard-api.md` lists them.
  */
 import type { Operation, OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";

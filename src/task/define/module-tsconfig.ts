@@ -49,8 +49,9 @@ export interface ModuleTsconfig {
 }
 
 /**
- * Chooses or builds the tsconfig for a module. compat(api): the tsconfig of the working directory
- * still contributes its files, and the aliases and options that the module's own one lacks.
+ * Chooses or builds the tsconfig for a module. That of the working directory contributes its
+ * files, and the aliases and options that the module's own one lacks, so that a library beside the
+ * app is compiled as `tsc` would.
  */
 export function tsconfigFor(module: string, reader: Reader, cwd = "."): ModuleTsconfig {
   const cache = createTsconfigCache();

@@ -43,7 +43,7 @@ export class SchemaVersionError extends StoreError {
   readonly applied = "no";
 }
 
-/** `etask store copy` has closed the store. compat(api): older releases give the same code. */
+/** `etask store copy` has closed the store. Its `meta` has a layout that nobody reads. */
 export class StoreMovedError extends SchemaVersionError {
   /** The URL of the new store, without credentials. */
   readonly to: string;

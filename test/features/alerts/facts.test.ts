@@ -23,7 +23,7 @@ test("facts: a failed task states its cause, and whether a retry is dangerous", 
   const flow = defineTask({ name: "flow", run: (_: unknown, ctx) => ctx.run(format) });
   const app = await world.app([format, mail, flow]);
   await app.createWorker().start();
-  for (const name of ["mail", "flow"]) await app.enqueue(name, undefined, { id: name });
+  for (const name of ["mail", "flow"]) await app.tasks.enqueue(name, undefined, { id: name });
   await world.clock.advance("5s");
   const cause = "Error: 磁盘已满. s3cret second line";
   expect((await app.tasks.why("mail")).reasons[0]).toMatchObject({ cause, severity: "high" });

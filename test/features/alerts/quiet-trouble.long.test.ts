@@ -92,7 +92,7 @@ test.each([
       await world.drive(task.delayMany(numbers(150), { in: minutes * 60_000 + 100 * ms }));
     }
   }
-  await app.enqueue("rare", 0, { in: due as "3h" });
+  await app.tasks.enqueue("rare", 0, { in: due as "3h" });
   await world.clock.advance(31_000);
   const store = new TroubledStore(world.store);
   expect(await diagnose(store, world.clock)).toMatchObject([{ key: "cannot-resume rare" }]);
@@ -104,10 +104,10 @@ test("a rolling deploy, a restart, a new type and a queue without workers are no
   const trial = () =>
     defineTask({ name: "trial", run: (_: number, ctx) => ctx.sleep("wait", "14d") });
   const first = await t.worker([trial()]);
-  await t.app.enqueue("trial", 0);
-  await t.app.enqueue("report", 0, { queue: "scaled-to-zero", in: "1d" });
+  await t.app.tasks.enqueue("trial", 0);
+  await t.app.tasks.enqueue("report", 0, { queue: "scaled-to-zero", in: "1d" });
   await t.staysQuiet(70);
-  await t.app.enqueue("mail", 0, { in: "1h" });
+  await t.app.tasks.enqueue("mail", 0, { in: "1h" });
   await t.staysQuiet(25);
   const second = await t.worker([trial(), mail()]);
   await t.staysQuiet(40);
@@ -121,10 +121,10 @@ test("a rolling deploy, a restart, a new type and a queue without workers are no
 
 test("tasks for app.tasks.take are no finding", async () => {
   await using t = await setup();
-  const { id } = await t.app.enqueue("manual", 0);
+  const { id } = await t.app.tasks.enqueue("manual", 0);
   await t.world.drive(t.app.tasks.take(id));
   await t.worker([mail()]);
-  await t.app.enqueue("manual", 1, { in: "1h" });
+  await t.app.tasks.enqueue("manual", 1, { in: "1h" });
   await t.staysQuiet(60);
 });
 

@@ -26,7 +26,7 @@ async function whyUntil(world: World, id: string, code: string): Promise<string[
 test("why: a paused queue that also has no worker says both, the pause first", async () => {
   await using world = createWorld();
   const app = await world.app();
-  await app.enqueue("resize", 1, { id: "r", queue: "mail" });
+  await app.tasks.enqueue("resize", 1, { id: "r", queue: "mail" });
   await app.queues.pause("mail", { by: "anna", reason: "the disk is full" });
   await world.clock.advance(300_000);
   expect(await whyUntil(world, "r", "paused")).toEqual([
@@ -39,7 +39,7 @@ test("why: the workers of the queue do not know this kind of task", async () => 
   await using world = createWorld();
   const app = await world.app([defineQuickTask("other")]);
   await app.createWorker().start();
-  await app.enqueue("resize", 1, { id: "r" });
+  await app.tasks.enqueue("resize", 1, { id: "r" });
   expect(await whyUntil(world, "r", "unknown-kind")).toEqual([
     "No worker on queue default knows the task resize: list it in createApp({ tasks }), or " +
       "export it from the worker's app module " +
@@ -95,8 +95,8 @@ test("why: a strict queue says which task is first", async () => {
   await app.queues.set("default", { order: "strict" });
   await app.queues.pause("default");
   await app.createWorker().start();
-  await app.enqueue("known", { n: 1 }, { id: "first" });
-  await app.enqueue("known", { n: 2 }, { id: "second" });
+  await app.tasks.enqueue("known", { n: 1 }, { id: "first" });
+  await app.tasks.enqueue("known", { n: 2 }, { id: "second" });
   const texts = await whyUntil(world, "second", "paused");
   expect(texts.slice(1)).toEqual([
     "Queue default has strict order, and first is first → etask tasks why first",
@@ -123,8 +123,8 @@ test("why: nothing stands against it", async () => {
   await world.store.commit([
     { guards: [], writes: [put(workerKey("other"), encodeRecord(worker))] },
   ]);
-  await app.enqueue("t", 1, { id: "first" });
-  await app.enqueue("t", 2, { id: "second" });
+  await app.tasks.enqueue("t", 1, { id: "first" });
+  await app.tasks.enqueue("t", 2, { id: "second" });
   expect((await app.tasks.why("second")).reasons).toEqual([
     {
       code: "next",
@@ -152,8 +152,10 @@ test("why: what a task waits for that is not due", async () => {
   await app.createWorker().start();
   await snoozing.delay(null, { id: "snoozing" });
   await failing.delay(undefined, { id: "failing" });
-  await app.enqueue("t", 1, { id: "later", in: "2h" });
-  const moved = await app.enqueue("t", 1, { debounce: { key: "k", wait: "2h", maxWait: "5h" } });
+  await app.tasks.enqueue("t", 1, { id: "later", in: "2h" });
+  const moved = await app.tasks.enqueue("t", 1, {
+    debounce: { key: "k", wait: "2h", maxWait: "5h" },
+  });
   expect(await whyUntil(world, "snoozing", "put-off")).toEqual([
     expect.stringMatching(
       /^Its handler postponed it; it continues in \d+m: the report is not ready → etask tasks get snoozing$/,
@@ -175,7 +177,7 @@ test("why: what a task waits for that is not due", async () => {
 test("why: the time has come and nobody keeps it", async () => {
   await using world = createWorld();
   const app = await world.app([], { beat: false });
-  await app.enqueue("t", 1, { id: "late", in: "1s" });
+  await app.tasks.enqueue("t", 1, { id: "late", in: "1s" });
   const later = await whyUntil(world, "late", "due-later");
   expect(later).toHaveLength(2);
   await world.clock.advance(5_000);
@@ -225,9 +227,9 @@ test("why: how a task ended, and how to run it once more", async () => {
   await app.createWorker().start();
   await final.delay(undefined, { id: "final" });
   await quick.delay({ n: 1 }, { id: "quick" });
-  await app.enqueue("t", 1, { id: "cancelled", in: "1h" });
+  await app.tasks.enqueue("t", 1, { id: "cancelled", in: "1h" });
   await app.tasks.cancel("cancelled", { reason: "not needed" });
-  await app.enqueue("t", 1, { id: "expired", expiresIn: "1s" });
+  await app.tasks.enqueue("t", 1, { id: "expired", expiresIn: "1s" });
   expect(await whyUntil(world, "final", "failed")).toEqual([
     expect.stringMatching(
       /^It failed \d+s ago after 1 attempt, because its error is not retryable: .*no such customer \(FINAL_ERROR\) → etask tasks retry final$/,
@@ -246,7 +248,7 @@ test("why: what became of a task that is gone, as far as the history tells", asy
   const app = await world.app([quick]);
   await app.createWorker().start();
   await quick.delay({ n: 1 }, { id: "quick", retention: 0 });
-  await app.enqueue("t", 1, { id: "waiting", in: "1h" });
+  await app.tasks.enqueue("t", 1, { id: "waiting", in: "1h" });
   await app.tasks.remove("waiting");
   expect(await whyUntil(world, "quick", "removed")).toEqual([
     expect.stringMatching(/^It succeeded \d+s ago.* It was removed when its retention expired$/),

@@ -103,7 +103,7 @@ test("close: a workflow that the drain has cut off keeps neither its permit nor 
   await world.clock.advance("5s");
 
   const second = await world.app([report]);
-  expect(await world.drive(second.broker.workers())).toEqual([]);
+  expect((await world.drive(second.workers.list())).items).toEqual([]);
   await world.drive(second.createWorker().start());
   expect(await world.drive(second.tasks.handle(id).result())).toBe(2);
 });

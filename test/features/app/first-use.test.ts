@@ -45,7 +45,7 @@ test("first use: the handle of an earlier task opens the app, too", async () => 
   await inFolder(async (folder) => {
     const store = `embedded:${folder}`;
     const earlier = await createApp({ store, tasks: [], logger: false });
-    await earlier.enqueue("greet", undefined, { id: "g" });
+    await earlier.tasks.enqueue("greet", undefined, { id: "g" });
     await earlier.close();
     const greet = define(1);
     const coming = createApp({ store, tasks: [greet], logger: false });
@@ -109,7 +109,7 @@ test("reloads: apps of one store share its connection, and end by themselves", {
     // The connection refuses a store that was deleted, so the next app opens its own.
     await rm(join(folder, "etask.mdb"));
     const next = await createApp({ store, tasks: [define(99)], logger: false });
-    await next.enqueue("greet", undefined, { id: "new" });
+    await next.tasks.enqueue("greet", undefined, { id: "new" });
     await expect(second.tasks.get("new")).rejects.toMatchObject({ code: "STORE_REFUSED" });
     await Promise.all([...apps, next].map((app) => app.close()));
   });

@@ -18,12 +18,12 @@ const THINGS: Readonly<Record<string, (app: App) => Promise<object>>> = {
   },
   "an app that is closed": async ({ store }) => {
     const app = await createApp({ store });
-    await (await app.enqueue("echo", "hello", { in: "1h" })).cancel();
+    await (await app.tasks.enqueue("echo", "hello", { in: "1h" })).cancel();
     await app.close();
     return app;
   },
   "the handle of a task that has ended": async (app) => {
-    const handle = await app.enqueue("echo", "hello", { in: "1h" });
+    const handle = await app.tasks.enqueue("echo", "hello", { in: "1h" });
     const settled = handle.settle();
     await handle.cancel();
     await settled;
@@ -33,7 +33,7 @@ const THINGS: Readonly<Record<string, (app: App) => Promise<object>>> = {
     const stop = new AbortController();
     const watch = app.backend.watch({ signal: stop.signal });
     const next = watch.next();
-    await app.enqueue("echo", "hello", { in: "1h" });
+    await app.tasks.enqueue("echo", "hello", { in: "1h" });
     stop.abort();
     await next;
     return watch;

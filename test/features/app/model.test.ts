@@ -1,4 +1,3 @@
-import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { Backend, Broker, createApp, defineTask, type TakenTask } from "../../../src/index.ts";
 import { WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
@@ -66,12 +65,12 @@ test.each([
   }
 });
 
-test("model: the published types deprecate all members but those of the model", async () => {
-  const types = await readFile(new URL("../../../dist/app/model.d.ts", import.meta.url), "utf8");
-  const supported = types.replaceAll(/@deprecated[\s\S]*?\*\/\n.*/g, "");
-  expect(supported.match(/(?<=class )\w+|(?<=^ {4}(get )?)\w+(?=\()/gm)).toEqual([
-    ...["Broker", "enqueue", "dequeue", "update", "remove", "list"],
-    ...["Backend", "get", "watch", "remove", "list", "update"],
+test("model: Broker and Backend have only the methods of the model", () => {
+  const methodsOf = ({ prototype }: { prototype: object }) =>
+    Object.getOwnPropertyNames(prototype).slice(1);
+  expect([Broker, Backend].map(methodsOf)).toEqual([
+    ["enqueue", "dequeue", "update", "remove", "list"],
+    ["get", "watch", "remove", "list", "update"],
   ]);
 });
 

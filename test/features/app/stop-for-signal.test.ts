@@ -22,7 +22,7 @@ async function stopDuring(
   const app = await world.app([...tasks]);
   const worker = app.createWorker();
   await worker.start();
-  const handle = await app.enqueue(tasks[0]?.name as string);
+  const handle = await app.tasks.enqueue(tasks[0]?.name as string);
   await world.until(() => calls === 1);
   if (signal) worker.noteStopSignal();
   const stopped = worker.stop();

@@ -152,7 +152,7 @@ test("batches: what may have ended two workers does not wait for others", async 
   await using world = createWorld();
   const { task, calls } = defineHeldBatch({ size: 10, wait: "10m" });
   const producer = await world.app([task]);
-  await producer.enqueue("row", 1);
+  await producer.tasks.enqueue("row", 1);
   for (const _ of ["first", "second"]) {
     const stores: TroubledStore[] = [];
     const decorate = (inner: ConstructorParameters<typeof TroubledStore>[0]) => {

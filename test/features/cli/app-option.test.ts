@@ -15,7 +15,7 @@ async function writeModule({ directory }: Sandbox, source: string): Promise<stri
 test("--app: read commands and doctor use the app's store", async () => {
   await using sandbox = await makeSandbox();
   await using own = await makeSandbox();
-  await own.within((app) => app.enqueue("x", undefined, { id: "mine", queue: "own" }));
+  await own.within((app) => app.tasks.enqueue("x", undefined, { id: "mine", queue: "own" }));
   const options = JSON.stringify({ store: own.store });
   const file = await writeModule(sandbox, `export const app = createApp(${options});`);
   const said = async (...args: string[]) => (await sandbox.etask("--app", file, ...args)).stdout;

@@ -42,13 +42,13 @@ async function followAdvice(sandbox: Sandbox): Promise<string[]> {
 test("doctor: its command gives a task from a clock that was ahead its delay again", async () => {
   await using sandbox = await makeSandbox();
   const at = new Date(Date.now() + 5 * DAY);
-  await sandbox.within((app) => app.enqueue("x", 1, { id: "right", in: "9d" }));
+  await sandbox.within((app) => app.tasks.enqueue("x", 1, { id: "right", in: "9d" }));
   const generated = await whileAhead(sandbox, async (app) => {
-    await app.enqueue("x", 1, { id: "date", at });
-    await app.enqueue("x", 1, { id: "pending" });
-    await app.enqueue("x", 1, { id: "own", in: "10m" });
-    await (await app.enqueue("x", 1, { id: "moved", at })).reschedule({ in: "20m" });
-    return (await app.enqueue("x", 1, { in: "30m", expiresIn: "1h" })).id;
+    await app.tasks.enqueue("x", 1, { id: "date", at });
+    await app.tasks.enqueue("x", 1, { id: "pending" });
+    await app.tasks.enqueue("x", 1, { id: "own", in: "10m" });
+    await (await app.tasks.enqueue("x", 1, { id: "moved", at })).reschedule({ in: "20m" });
+    return (await app.tasks.enqueue("x", 1, { in: "30m", expiresIn: "1h" })).id;
   });
   const from = Date.now();
   const messages = await followAdvice(sandbox);
@@ -57,7 +57,7 @@ test("doctor: its command gives a task from a clock that was ahead its delay aga
   const minutes = await sandbox.within((app) =>
     Promise.all(
       ["own", "moved", generated].map(async (id) => {
-        const { dueAt } = await app.handle(id).state();
+        const { dueAt } = await app.tasks.handle(id).state();
         return Math.floor((Number(dueAt) - from) / MINUTE);
       }),
     ),
@@ -90,7 +90,7 @@ test("doctor: it names a workflow that fell asleep on a clock that was ahead", a
     let laterMs = 0;
     const clock = { ...wrong, monotonic: () => wrong.monotonic() + laterMs };
     await using app = await createApp({ store, clock, tasks: [flow], beat: false, logger: false });
-    const handle = await app.enqueue("flow", undefined, { id: "sleeper" });
+    const handle = await app.tasks.enqueue("flow", undefined, { id: "sleeper" });
     await app.createWorker({ awake: 0, leaseTtl: "5m" }).start();
     await vi.waitUntil(async () => (await handle.state()).asleep, { timeout: HANG_MS });
     // A worker that stops wakes what it has put to sleep in the last minute.
@@ -104,7 +104,7 @@ test("doctor: it names a workflow that fell asleep on a clock that was ahead", a
 test("doctor: it finds tasks from a clock that was ahead behind many others, and names 20", async () => {
   await using sandbox = await makeSandbox();
   const enqueue = (count: number) => (app: App) =>
-    Promise.all(Array.from({ length: count }, () => app.enqueue("x", 1, { in: "1h" })));
+    Promise.all(Array.from({ length: count }, () => app.tasks.enqueue("x", 1, { in: "1h" })));
   await sandbox.within(enqueue(1_000));
   await whileAhead(sandbox, enqueue(23));
   const warnings = await clockWarnings(sandbox);

@@ -40,7 +40,7 @@ test("doctor: advises the newest layout until the store has it", async () => {
 test("doctor: an error that needs somebody is code 1, each finding says what to do", async () => {
   await using sandbox = await makeSandbox();
   await sandbox.within(async (app) => {
-    await app.enqueue("x", undefined, { queue: "mail" });
+    await app.tasks.enqueue("x", undefined, { queue: "mail" });
     await app.store.commit([
       { guards: [], writes: [put("task/broken#spec", Buffer.from("not JSON"))] },
     ]);

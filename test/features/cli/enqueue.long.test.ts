@@ -49,7 +49,7 @@ test("enqueue: the input may come from a file or from stdin", async () => {
 test("enqueue: an id that exists is said to, and no second task is made", async () => {
   await using sandbox = await makeSandbox();
   const args = ["enqueue", "x", "--id", "once"];
-  await sandbox.within((app) => app.enqueue("x", undefined, { id: "once" }));
+  await sandbox.within((app) => app.tasks.enqueue("x", undefined, { id: "once" }));
   const again = await sandbox.etask(...args);
   expect(again).toMatchObject({
     code: 0,

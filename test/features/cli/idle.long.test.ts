@@ -39,7 +39,7 @@ test.each([
 test("workers list: says whether idle work is taken, and between which bounds a worker scales", async () => {
   await using sandbox = await makeSandbox();
   const file = join(sandbox.directory, "until");
-  await sandbox.within((app) => app.enqueue("test.hold", { until: file }));
+  await sandbox.within((app) => app.tasks.enqueue("test.hold", { until: file }));
   const scaling = sandbox.start(
     "worker",
     "--app",

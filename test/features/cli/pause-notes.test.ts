@@ -12,7 +12,7 @@ test("queues pause: notes a task type and an unused queue, and still acts", asyn
   await using sandbox = await makeSandbox();
   await sandbox.within(async (app) => {
     await writeWork(app.store, minuteStatKey(Date.now() - 120_000, "a"));
-    await app.enqueue("send", 1, { queue: "mail" });
+    await app.tasks.enqueue("send", 1, { queue: "mail" });
   });
   const type = await sandbox.etask("queues", "pause", "send");
   expect(type).toMatchObject({ code: 0, stdout: expect.stringMatching(/^send is paused as of/) });

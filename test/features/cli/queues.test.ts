@@ -47,8 +47,8 @@ test("queues set: lays settings over what is there, none takes one back", async 
 test("queues drain and purge: a purge needs the name once more", async () => {
   await using sandbox = await makeSandbox();
   await sandbox.within(async (app) => {
-    for (const n of [1, 2, 3]) await app.enqueue("x", n, { queue: "mail" });
-    await app.enqueue("x", 4, { queue: "mail", in: "1h" });
+    for (const n of [1, 2, 3]) await app.tasks.enqueue("x", n, { queue: "mail" });
+    await app.tasks.enqueue("x", 4, { queue: "mail", in: "1h" });
   });
   const drain = await sandbox.etask("queues", "drain", "mail", "--timeout", `${HANG_MS}ms`);
   expect(drain).toMatchObject({ code: 0, stdout: "mail is paused and has no running tasks" });
@@ -67,7 +67,9 @@ test("queues drain and purge: a purge needs the name once more", async () => {
 test("queues purge: of a long queue it says how far it is", { tags: "long" }, async () => {
   await using sandbox = await makeSandbox();
   await sandbox.within((app) =>
-    Promise.all(Array.from({ length: 2_000 }, (_, n) => app.enqueue("x", n, { queue: "mail" }))),
+    Promise.all(
+      Array.from({ length: 2_000 }, (_, n) => app.tasks.enqueue("x", n, { queue: "mail" })),
+    ),
   );
   let now = Date.now();
   const hasty = {

@@ -65,7 +65,9 @@ test("--env-file: works anywhere in any command, and names the variables that co
   expect(stderr).toContain("different values for ETASK_STORE. The first file wins");
   expect(stderr).not.toContain("second");
   expect((await project.etask(`tasks get --env-file a.env ${id}`)).code).toBe(0);
-  const worker = project.start("--app tasks.js worker --queue mail --env-file a.env b.env");
+  const worker = project.start(
+    "--app tasks.js worker --queue mail --env-file a.env --env-file b.env",
+  );
   expect(await worker.line("stderr", Boolean)).toContain("for ETASK_STORE, SET.");
 });
 

@@ -37,9 +37,9 @@ test("default store: a watch waits for the store that another process makes", as
   const watch = sandbox.start("tasks", "watch");
   await watch.line("stderr", (line) => line.includes("Waiting for it."));
   expect(existsSync(join(sandbox.directory, "store"))).toBe(false);
-  await sandbox.within((app) => app.enqueue("disk.scan", undefined, { id: "d1" }));
+  await sandbox.within((app) => app.tasks.enqueue("disk.scan", undefined, { id: "d1" }));
   await watch.line("stderr", (line) => line.includes("Watching changes"));
-  await sandbox.within((app) => app.enqueue("disk.scan", undefined, { id: "d2" }));
+  await sandbox.within((app) => app.tasks.enqueue("disk.scan", undefined, { id: "d2" }));
   await watch.line("stdout", (line) => line.includes("d2"));
   watch.signal("SIGINT");
   expect((await watch.ended).code).toBe(0);

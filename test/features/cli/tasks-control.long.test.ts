@@ -7,7 +7,7 @@ import { APP, jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 async function runAll(sandbox: Sandbox, ids: readonly string[]): Promise<void> {
   const worker = sandbox.start("worker", "--app", APP, "--queue", "default", "other");
   await sandbox.within(async (app) => {
-    await Promise.all(ids.map((id) => app.handle(id).settle({ timeout: HANG_MS })));
+    await Promise.all(ids.map((id) => app.tasks.handle(id).settle({ timeout: HANG_MS })));
   });
   worker.signal("SIGTERM");
   await worker.ended;
@@ -15,7 +15,7 @@ async function runAll(sandbox: Sandbox, ids: readonly string[]): Promise<void> {
 
 test("tasks cancel: says of each what became of it, and of an unknown one that it is none", async () => {
   await using sandbox = await makeSandbox();
-  await sandbox.within((app) => app.enqueue("disk.format", 1, { id: "a", in: "1h" }));
+  await sandbox.within((app) => app.tasks.enqueue("disk.format", 1, { id: "a", in: "1h" }));
   const first = await sandbox.etask("tasks", "cancel", "a", "x", "--reason", "old", "--by", "anna");
   expect({ code: first.code, stdout: first.stdout }).toEqual({ code: 1, stdout: "a cancelled" });
   expect(first.stderr).toMatch(/Task x was not found\..*\n.*\(TASK_NOT_FOUND\)$/);
@@ -34,7 +34,7 @@ test("tasks cancel: says of each what became of it, and of an unknown one that i
 
 test("tasks edit: changes a waiting task at once, and no other", async () => {
   await using sandbox = await makeSandbox();
-  await sandbox.within((app) => app.enqueue("math.sum", [1], { id: "a", in: "1h" }));
+  await sandbox.within((app) => app.tasks.enqueue("math.sum", [1], { id: "a", in: "1h" }));
   const wrong = await sandbox.etask("tasks", "edit", "a", "--app", APP, "--input", '["x"]');
   expect(wrong.code).toBe(2);
   expect(wrong.stderr).toMatch(/does not match its schema/);
@@ -61,8 +61,8 @@ test("tasks edit: changes a waiting task at once, and no other", async () => {
 async function makeSandboxOfFailures(): Promise<Sandbox> {
   const sandbox = await makeSandbox();
   await sandbox.within(async (app) => {
-    for (const id of ["f1", "f2"]) await app.enqueue("test.fail", 1, { id });
-    await app.enqueue("math.sum", ["x"], { id: "s1" });
+    for (const id of ["f1", "f2"]) await app.tasks.enqueue("test.fail", 1, { id });
+    await app.tasks.enqueue("math.sum", ["x"], { id: "s1" });
   });
   await runAll(sandbox, ["f1", "f2", "s1"]);
   return sandbox;
@@ -97,7 +97,7 @@ test("tasks retry: by filter and by id, with another input, and never all by mis
   expect(stdout).toMatch(/\n#1 +failed \S+Z after \d+\w+ on \w+: Error: the disk/);
   expect(stdout).toMatch(/\n#2 +failed /);
   await sandbox.within(async (app) => {
-    expect(await app.handle("s1").result()).toBe(42);
+    expect(await app.tasks.handle("s1").result()).toBe(42);
   });
 });
 
@@ -159,7 +159,7 @@ test("enqueue: takes times, and says what is wrong with them", async () => {
 test("tasks retry: --state chooses like that of tasks list, within a limit, and says the rest", async () => {
   await using sandbox = await makeSandbox();
   await sandbox.within(async (app) => {
-    for (const id of ["a", "b", "c"]) await app.enqueue("test.fail", 1, { id, in: "1h" });
+    for (const id of ["a", "b", "c"]) await app.tasks.enqueue("test.fail", 1, { id, in: "1h" });
     for (const id of ["a", "b", "c"]) await app.tasks.cancel(id);
   });
   const retry = (...args: string[]) => sandbox.etask("tasks", "retry", ...args);

@@ -5,7 +5,7 @@ test("tasks tree and signal: show a workflow, what it waits for, and let it go o
   await using sandbox = await makeSandbox();
   const worker = sandbox.start("worker", "--app", APP);
   await sandbox.within(async (app) => {
-    await app.enqueue("test.flow", [1, 2], { id: "f" });
+    await app.tasks.enqueue("test.flow", [1, 2], { id: "f" });
     for await (const { task } of app.tasks.watch({ prefix: "f" })) {
       if (task?.id === "f" && task.state === "scheduled" && task.waitsFor?.includes("go")) break;
     }
@@ -28,7 +28,7 @@ test("tasks tree and signal: show a workflow, what it waits for, and let it go o
   const sent = await sandbox.etask("tasks", "signal", "f", "go", "--value", '"anna"');
   expect(sent).toMatchObject({ code: 0, stdout: "Sent signal go to f", stderr: "" });
   await sandbox.within(async (app) => {
-    expect(await app.handle("f").result()).toEqual({ who: "anna", all: [3, 4] });
+    expect(await app.tasks.handle("f").result()).toEqual({ who: "anna", all: [3, 4] });
   });
   const { stdout } = await sandbox.etask("tasks", "tree", "f");
   expect(stdout).toMatch(

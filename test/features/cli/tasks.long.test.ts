@@ -7,7 +7,7 @@ import { APP, jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 async function enqueueIn(sandbox: Sandbox, ...ids: readonly string[]): Promise<void> {
   await sandbox.within(async (app) => {
     for (const id of ids) {
-      await app.enqueue("disk.format", { device: "/dev/sdb" }, { id });
+      await app.tasks.enqueue("disk.format", { device: "/dev/sdb" }, { id });
       // Tasks of the same millisecond are listed by id.
       const enqueuedAt = Date.now();
       await vi.waitUntil(() => Date.now() > enqueuedAt, { timeout: HANG_MS, interval: 1 });
@@ -153,7 +153,7 @@ test("tasks watch: when its reader goes away it ends quietly", async () => {
 test("tasks log: follows a task to its end, then shows what is kept", async () => {
   await using sandbox = await makeSandbox();
   const until = join(sandbox.directory, "until");
-  await sandbox.within((app) => app.enqueue("test.hold", { until }, { id: "h" }));
+  await sandbox.within((app) => app.tasks.enqueue("test.hold", { until }, { id: "h" }));
   const follow = sandbox.start("tasks", "log", "h", "--follow");
   const worker = sandbox.start("worker", "--app", APP);
   expect(await follow.line("stdout", () => true)).toMatch(/^\d{4}-\S+Z #1 holding$/);

@@ -9,7 +9,7 @@ test("typed values: flags take durations, sizes, rates and dates as people write
   const settings = ["--timeout", "1h30m", "--retention", "3 days", "--keep-bytes", "64MiB"];
   expect((await sandbox.etask("queues", "set", "q", ...settings)).stderr).toBe("");
   await sandbox.etask("enqueue", "a", "--id", "later", "--at", "2030-01-31 09:00:00Z");
-  await sandbox.within((app) => app.enqueue("a", 1, { limit: { starts: "1/s" } }));
+  await sandbox.within((app) => app.tasks.enqueue("a", 1, { limit: { starts: "1/s" } }));
   await sandbox.etask("limits", "set", "a", "--starts", "100/min");
   await sandbox.within(async ({ queues, tasks, limits }) => {
     expect((await queues.get("q")).settings).toMatchObject({
@@ -56,7 +56,7 @@ test("typed values: unique: { key } is unique: key", async () => {
   await using app = await createApp({ store: sandbox.store, tasks: [scan], logger: false });
   const first = await scan.delay({ device: "sdb" });
   for (const unique of ["sdb", { key: "sdb" }, { key: "sdb", again: false }]) {
-    expect(await app.enqueue("scan", null, { unique })).toMatchObject({
+    expect(await app.tasks.enqueue("scan", null, { unique })).toMatchObject({
       id: first.id,
       created: false,
     });

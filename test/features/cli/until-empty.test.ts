@@ -4,9 +4,9 @@ import { APP, jsonLines, makeSandbox } from "./command.ts";
 test("worker --until-empty: exits with 0 although a task fails, and says what is left", async () => {
   await using sandbox = await makeSandbox();
   await sandbox.within(async (app) => {
-    await app.enqueue("math.sum", [1, 2], { id: "sum" });
-    await app.enqueue("math.sum", [], { in: "1h" });
-    await app.enqueue("test.fail", undefined, { retry: { attempts: 1 } });
+    await app.tasks.enqueue("math.sum", [1, 2], { id: "sum" });
+    await app.tasks.enqueue("math.sum", [], { in: "1h" });
+    await app.tasks.enqueue("test.fail", undefined, { retry: { attempts: 1 } });
   });
   const { code, stdout } = await sandbox.start("worker", "--app", APP, "--until-empty").ended;
   expect(code).toBe(0);

@@ -20,7 +20,11 @@ test("user text: no command lets it control the terminal or begin a line", async
     await using worker = app.createWorker();
     await worker.start();
     await (await fails.delay(input, { id: "failed", unique: TEXT })).settle();
-    await app.enqueue("a", input, { id: "held", queue: "q", limit: { running: 1, key: TEXT } });
+    await app.tasks.enqueue("a", input, {
+      id: "held",
+      queue: "q",
+      limit: { running: 1, key: TEXT },
+    });
   }
   const lines = [
     ...["limits set a --key TEXT --running 2", "limits pause a --key TEXT --reason TEXT"],

@@ -36,7 +36,7 @@ test("worker --watch: runs the tasks of a Next project, and each new version of 
   );
   await worker.line("stdout", (line) => line.includes("worker started"));
   const runs = () =>
-    sandbox.within(async (app) => (await app.enqueue("city")).result({ timeout: HANG_MS }));
+    sandbox.within(async (app) => (await app.tasks.enqueue("city")).result({ timeout: HANG_MS }));
   expect(await runs()).toBe("Rome1");
   await save(sandbox, "lib/version.ts", "export const version = (;");
   await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
@@ -181,7 +181,7 @@ test("worker --watch: a terminal shows the story of an isolated task", async () 
   const env = { NODE_OPTIONS, NO_COLOR: "1" };
   const worker = sandbox.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
   await worker.line("stdout", (line) => line.includes("worker started"));
-  await sandbox.within((app) => app.enqueue("job"));
+  await sandbox.within((app) => app.tasks.enqueue("job"));
   await worker.line("stdout", (line) => /succeeded|attempt finished|failed/.test(line));
   worker.signal("SIGTERM");
   const story = (await worker.ended).stdout.match(/(?<=INFO {2}job {2}).*(?= {2}id=)/g);

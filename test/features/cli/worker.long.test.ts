@@ -17,7 +17,7 @@ async function holdOne(
   ...args: string[]
 ): Promise<{ worker: Running; file: string }> {
   const file = join(sandbox.directory, "until");
-  await sandbox.within((app) => app.enqueue("test.hold", { until: file }, { id: "held" }));
+  await sandbox.within((app) => app.tasks.enqueue("test.hold", { until: file }, { id: "held" }));
   const worker = sandbox.start("worker", "--app", APP, "--log-level", "debug", ...args);
   await worker.line("stdout", (line) => line.includes("task taken"));
   return { worker, file };
@@ -64,7 +64,7 @@ test("worker: SIGTERM lets running tasks end, then the code is 0", async () => {
 test("worker: a handler that throws says so where it runs, with its error and its place", async () => {
   await using sandbox = await makeSandbox();
   const worker = sandbox.start("worker", "--app", APP);
-  await sandbox.within((app) => app.enqueue("test.fail", undefined, { id: "f1" }));
+  await sandbox.within((app) => app.tasks.enqueue("test.fail", undefined, { id: "f1" }));
   const line = await worker.line("stdout", (text) => text.includes("task failed"));
   expect(JSON.parse(line)).toMatchObject({
     level: "error",
@@ -103,7 +103,7 @@ test("worker: it goes on when nobody reads its log any more, and stops when its 
   const results = await sandbox.within(async (app) => {
     const said = [];
     for (const text of ["one", "two", "three"]) {
-      const handle = await app.enqueue("say", text);
+      const handle = await app.tasks.enqueue("say", text);
       said.push(await handle.result({ timeout: HANG_MS }));
     }
     return said;
@@ -171,7 +171,9 @@ for (const [what, [file, manifest]] of Object.entries(SOURCES)) {
     const worker = sandbox.start("worker", "--app", join("app", file));
     const line = await worker.line("stdout", started);
     expect(JSON.parse(line).kinds).toEqual(["other", "twice"]);
-    const result = await sandbox.within(async (app) => (await app.enqueue("twice", 3)).result());
+    const result = await sandbox.within(async (app) =>
+      (await app.tasks.enqueue("twice", 3)).result(),
+    );
     expect(result).toBe(42);
     worker.signal("SIGTERM");
     expect((await worker.ended).code).toBe(0);
@@ -182,7 +184,7 @@ test("workers list: says why a worker leaves a place free while a task waits", a
   await using sandbox = await makeSandbox();
   await sandbox.within(async (app) => {
     await app.queues.pause("default");
-    await app.enqueue("test.hold", {});
+    await app.tasks.enqueue("test.hold", {});
   });
   const worker = sandbox.start("worker", "--app", APP);
   const last = async () =>
@@ -207,7 +209,7 @@ test("workers and queues: show who works, what waits and what runs", async () =>
   expect((await sandbox.etask("queues", "list")).stderr).toMatch(/^No queues/m);
 
   const { worker } = await holdOne(sandbox, "--queue", "default", "mail", "--concurrency", "7");
-  await sandbox.within((app) => app.enqueue("x", undefined, { queue: "other" }));
+  await sandbox.within((app) => app.tasks.enqueue("x", undefined, { queue: "other" }));
   const { pid } = worker;
   const [workers, queues, workersJson, queuesJson] = await Promise.all([
     sandbox.etask("workers", "list"),
@@ -274,5 +276,7 @@ test("worker: TypeScript needs no folder for temporary files", async () => {
   const env = { TMPDIR: "/dev/null/nowhere" };
   const worker = sandbox.startWith({ env }, ["worker", "--app", file]);
   await worker.line("stdout", started);
-  expect(await sandbox.within(async (app) => (await app.enqueue("typed", 1)).result())).toBe(2);
+  expect(await sandbox.within(async (app) => (await app.tasks.enqueue("typed", 1)).result())).toBe(
+    2,
+  );
 });

@@ -52,7 +52,7 @@ async function openFormat(kind: (typeof KINDS)[number], zeroMeansDone: boolean, 
   const method = await commandMethod(program, { agent: "a", folder: cwd, clock: systemClock });
   await cluster.startAgent("a", { methods: { format: method }, codec });
   const worker = await cluster.startWorker();
-  const task = await cluster.app.enqueue("format", {}, { id: "x" });
+  const task = await cluster.app.tasks.enqueue("format", {}, { id: "x" });
   await until(() => existsSync(join(cwd, "starts")));
   const view = async () => (await cluster.app.tasks.get("x")) as TaskView;
   return {

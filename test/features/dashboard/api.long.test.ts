@@ -234,8 +234,8 @@ test("dashboard: a kind of which there are few is found among many", async () =>
   await using served = await serveDashboard();
   const { app } = served;
   const client = createClient({ url: served.url });
-  for (let n = 0; n < 1_200; n += 1) await app.enqueue("mail", n);
-  await app.enqueue("report", undefined, { id: "rare" });
+  for (let n = 0; n < 1_200; n += 1) await app.tasks.enqueue("mail", n);
+  await app.tasks.enqueue("report", undefined, { id: "rare" });
   const query = { tab: "waiting", queue: "default", name: "report" } as const;
   const first = await client.get("tasks", query);
   expect([first.rows, first.complete]).toEqual([[], false]);
@@ -338,8 +338,8 @@ test("dashboard: payloads are hidden from who may not see them, and cut when the
     redact: (task) => ({ ...task, headers: {} }),
   });
   const client = createClient({ url: served.url });
-  await served.app.enqueue("x", { secret: "sesame" }, { id: "a", headers: { token: "t" } });
-  await served.app.enqueue("x", "y".repeat(100_000), { id: "b" });
+  await served.app.tasks.enqueue("x", { secret: "sesame" }, { id: "a", headers: { token: "t" } });
+  await served.app.tasks.enqueue("x", "y".repeat(100_000), { id: "b" });
   expect((await client.get("task", { id: "a" })).task).toMatchObject({
     input: { secret: "sesame" },
     headers: {},

@@ -23,7 +23,7 @@ async function entriesRead(tasks: number): Promise<Readonly<Record<string, numbe
   ] as const) {
     const request = Array.from({ length: tasks }, (_, n) => n);
     for (const n of request) {
-      await app.enqueue("x", n, { queue, ...options });
+      await app.tasks.enqueue("x", n, { queue, ...options });
       if (n % 10 === 0) await world.clock.advance(1_000);
     }
   }

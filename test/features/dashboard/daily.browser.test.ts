@@ -126,7 +126,7 @@ const stories = {
   "an input is searched and copied, and a slip in it is named": async (browser: Browser) => {
     await using served = await serveDashboard([mail]);
     const lines = Array.from({ length: 40 }, (_, n) => ({ sku: `S-${n + 10}`, name: "a shelf" }));
-    await served.app.enqueue("mail", { order: 7, lines }, { id: "big", in: "1h" });
+    await served.app.tasks.enqueue("mail", { order: 7, lines }, { id: "big", in: "1h" });
     await using watched = await openPage(browser, `${served.url}#/task/big`);
     const { page } = watched;
     await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);

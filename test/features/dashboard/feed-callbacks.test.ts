@@ -38,7 +38,7 @@ async function serveApproval(timeout = 3_600_000) {
   const fed = await serveFeed({ tasks: [approve] });
   const worker = fed.app.createWorker();
   await worker.start();
-  const task = await fed.app.enqueue("approve", undefined);
+  const task = await fed.app.tasks.enqueue("approve", undefined);
   const query = `?callback=${await token.promise}`;
   const send = (init: RequestInit, url = fed.url) =>
     fetch(url + query, { method: "POST", ...init });

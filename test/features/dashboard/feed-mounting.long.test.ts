@@ -68,7 +68,7 @@ test.each(Object.entries(SERVERS))("callbacks take every body behind %s", async 
   expect((await post("/progress/follow-task.js", {})).status).toBe(200);
   for (const [headers, body, value] of BODIES) {
     token = createDeferred<string>();
-    const task = await fed.app.enqueue("approve", undefined);
+    const task = await fed.app.tasks.enqueue("approve", undefined);
     const path = `/progress?callback=${await token.promise}`;
     expect((await post(path, { method: "POST", headers, body })).status).toBe(200);
     expect(await task.result()).toEqual(value);

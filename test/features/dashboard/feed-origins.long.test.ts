@@ -45,7 +45,7 @@ test.each([
     });
     await using fed = await serveFeed({ tasks: [approve] });
     await fed.app.createWorker().start();
-    const task = await fed.app.enqueue("approve", undefined);
+    const task = await fed.app.tasks.enqueue("approve", undefined);
     await using watched = await openPage(browser, await listen());
     const frame = `<iframe sandbox="allow-scripts" srcdoc="A frame"></iframe>`;
     if (isFramed) await watched.page.setContent(frame);
@@ -69,7 +69,7 @@ test.each([false, true])("origins: only listed ones use the feed (middleware: %s
     if (has) response.setHeader("Access-Control-Allow-Origin", listed).setHeader("Vary", "Cookie");
     void feed.node(request, response);
   });
-  await fed.app.enqueue("held", undefined, { id: "a" });
+  await fed.app.tasks.enqueue("held", undefined, { id: "a" });
   const token = feed.token("a", { cancel: true, streams: ["answer"] });
   const headers = { authorization: `Bearer ${token}` };
 

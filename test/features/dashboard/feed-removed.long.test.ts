@@ -19,7 +19,7 @@ test.each(scenarioStores)("feed: the history shows no erased task, on $name", as
   const { app, feed, url } = fed;
   await app.createWorker().start();
   const run = async (id: string, tag: string) =>
-    (await app.enqueue("answer", undefined, { id, tags: [tag] })).result();
+    (await app.tasks.enqueue("answer", undefined, { id, tags: [tag] })).result();
   const poll = async (id: string, query: string) => {
     const token = feed.token(id, { result: true, streams: [answer] });
     const headers = { authorization: `Bearer ${token}.seen=1&poll=1${query}` };

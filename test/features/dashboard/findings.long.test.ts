@@ -66,7 +66,7 @@ const INCIDENTS: readonly Incident[] = [
     why: "unknown-kind",
     stage: async (world) => {
       const app = await working(world, [defineTask({ name: "other", run: () => {} })]);
-      for (const n of many(3)) await app.enqueue("invoice.pdf", n);
+      for (const n of many(3)) await app.tasks.enqueue("invoice.pdf", n);
       return () => working(world, [defineTask({ name: "invoice.pdf", run: () => {} })]);
     },
   },

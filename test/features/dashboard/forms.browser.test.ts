@@ -57,7 +57,7 @@ const stories = {
     await using served = await serveDashboard([], {
       redact: (task) => JSON.parse(JSON.stringify(task).replace(CARD, "(card)")),
     });
-    await served.app.enqueue("charge", { card: CARD }, { id: "a" });
+    await served.app.tasks.enqueue("charge", { card: CARD }, { id: "a" });
     await using watched = await openPage(browser, `${served.url}#/task/a`);
     const { page } = watched;
     await choose(page, "Edit…");
@@ -72,7 +72,7 @@ const stories = {
   "an edit rounds no number, and silently undoes nobody's change": async (browser: Browser) => {
     await using served = await serveDashboard();
     const { app } = served;
-    await app.enqueue("ship", { order: 1 }, { id: "a" });
+    await app.tasks.enqueue("ship", { order: 1 }, { id: "a" });
     await using watched = await openPage(browser, `${served.url}#/task/a`);
     const { page } = watched;
     await choose(page, "Edit…");

@@ -91,7 +91,7 @@ async function serveSite() {
     return page;
   };
   await app.createWorker({ drain: 0 }).start();
-  await app.enqueue("teller", {}, { id: "a", tags: ["acme"] });
+  await app.tasks.enqueue("teller", {}, { id: "a", tags: ["acme"] });
   return { app, tell, clock, token, tab, open: () => open };
 }
 
@@ -190,8 +190,8 @@ test("polls: they end by themselves, and show a removed task only to its own tok
     const headers = { authorization: `Bearer ${token}.${query}&poll=1` };
     return (await fetch(url, { headers })).text();
   };
-  const task = await app.enqueue("flow", undefined, { id: "a", tags: ["acme"] });
-  await app.enqueue("flow", undefined, { id: "b", tags: ["acme"] });
+  const task = await app.tasks.enqueue("flow", undefined, { id: "a", tags: ["acme"] });
+  await app.tasks.enqueue("flow", undefined, { id: "b", tags: ["acme"] });
   await app.tasks.remove("b");
   expect(await poll("acme", "id=a")).toContain('"pending"');
   const dashboard = createDashboard(app, { authorize: () => "all" });

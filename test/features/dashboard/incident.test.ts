@@ -46,7 +46,7 @@ test("overview: a limit that keeps steps is named with their workflow, the numbe
   expect(early.queues.find(({ queue }) => queue === "payments")?.held).toMatchObject([
     { count: 3, waitFor: "the limit stripe-api", names: ["payment.charge"], idle: false },
   ]);
-  await app.enqueue("legacy", 1, { queue: "orders", id: "old" });
+  await app.tasks.enqueue("legacy", 1, { queue: "orders", id: "old" });
   await world.clock.advance(420_000);
   const { concerns } = await look<Overview>(world, app, "overview");
   expect(concerns.map(({ level, text }) => `${level}: ${text.split(". ")[0]}`)).toEqual([
@@ -80,7 +80,7 @@ test("queues: of a long queue all that wait are counted, though few are read", a
 test("overview: without any worker all queues share one line", async () => {
   await using world = createWorld();
   const app = await world.app([], { beat: false });
-  for (const queue of ["a", "b", "c"]) await app.enqueue("x", 1, { queue });
+  for (const queue of ["a", "b", "c"]) await app.tasks.enqueue("x", 1, { queue });
   await world.clock.advance(720_000);
   const { concerns } = await look<Overview>(world, app, "overview");
   expect(concerns).toMatchObject([
@@ -98,7 +98,7 @@ test("queues: idle work waits for an idle host, which more workers would not cha
   await using world = createWorld();
   const app = await world.app([defineTask({ name: "backup", when: "idle", run: () => {} })]);
   await app.createWorker({ idle: false }).start();
-  await app.enqueue("backup", 1, { when: "idle" });
+  await app.tasks.enqueue("backup", 1, { when: "idle" });
   await world.clock.advance(1_800_000);
   const { rows } = await look<QueueList>(world, app, "queues");
   expect(rows[0]?.held).toMatchObject([{ count: 1, idle: true, waitFor: "an idle host" }]);

@@ -37,7 +37,7 @@ test("tag feed: a list catches up after its watch has died silently", async () =
     }
   })();
   await clock.settle();
-  await app.enqueue("report", undefined, { id: "a", tags: ["tenant"] });
+  await app.tasks.enqueue("report", undefined, { id: "a", tags: ["tenant"] });
   await store.commit([{ guards: [], writes: [put(heartbeatOf(tasksRange("")), Uint8Array.of())] }]);
   await clock.advance(19_999);
   expect(pages).toEqual([[]]);

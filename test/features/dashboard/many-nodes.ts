@@ -8,7 +8,7 @@ import { encodeRecord } from "../../../src/task/records/records.ts";
 /** Writes the records of nodes in racks of 25: every 20th is working, every 111th is off. */
 export async function writeNodes(app: App, count: number): Promise<void> {
   const [at, incarnation, address] = [Date.now(), "1", "127.0.0.1:1"];
-  const { id } = await app.enqueue("disk.scrub", 1, { in: "1h" });
+  const { id } = await app.tasks.enqueue("disk.scrub", 1, { in: "1h" });
   const call = { incarnation, address, call: "", edition: "", outcomes: 0, fence: 1, begun: 1, at };
   for (let n = 1; n <= count; n += 1) {
     const name = `node-${n}`;

@@ -45,7 +45,7 @@ async function busySystem(): Promise<{ served: Served; calls: readonly Call<obje
   calls[0]?.ctx.log('erased 40 %\n<img src=x onerror="alert(1)">');
   await task.delay({ device: "<b>bold</b>" }, { id: "waits" });
   await task.delay({}, { id: "later", in: "1h" });
-  await app.enqueue("other", 9_007_199, { queue: "nobody", id: "alone" });
+  await app.tasks.enqueue("other", 9_007_199, { queue: "nobody", id: "alone" });
   await app.queues.pause("paused", { by: "anna", reason: "the disk is full" });
   await report.delayMany([{ of: "acme" }, { of: "acme" }], (_, n) => ({ id: `acme/${n}` }));
   await app.tasks.take("acme/0");
@@ -306,7 +306,7 @@ const stories = {
     const { served } = await busySystem();
     await using _served = served;
     await served.app.createWorker({ queues: ["paused"] }).start();
-    await served.app.enqueue("broken", 3, { queue: "paused" });
+    await served.app.tasks.enqueue("broken", 3, { queue: "paused" });
     await using watched = await openPage(browser, `${served.url}#/workers`);
     await watched.page.getByText(/starts no tasks from queue paused, which is paused/).waitFor();
   },

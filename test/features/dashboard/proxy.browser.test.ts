@@ -26,7 +26,7 @@ test("dashboard: a proxy that replaces the host, over plain HTTP, lets people ac
   try {
     const { port } = proxy.address() as AddressInfo;
     const page = `http://tools.example:${port}/admin/etask/#/queue/default`;
-    await served.app.enqueue("x", 1);
+    await served.app.tasks.enqueue("x", 1);
     await using watched = await openPage(browser, page);
     await watched.page.getByRole("button", { name: "Pause" }).click();
     await watched.page.getByRole("dialog").getByRole("button", { name: "Pause" }).click();

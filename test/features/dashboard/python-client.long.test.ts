@@ -73,24 +73,26 @@ for change in itertools.islice(client.watch("n/", ${first.revision}), 3):
   expect(await watching).toEqual(["n/1", "n/2", "n/3"]);
 });
 
-test("python client: an id says whether it was created, and bare numbers warn", async () => {
+test("python client: an id says whether it was created, and bare numbers are refused", async () => {
   await using api = await serveDashboard();
-  const program = `import etask, warnings
+  const program = `import etask
 from datetime import timedelta
-warnings.simplefilter("always", DeprecationWarning)
-warnings.showwarning = lambda message, category, file, *rest: print(file, message)
-client = etask.Client("${api.url}", patience=5)
+client = etask.Client("${api.url}")
 first = client.enqueue("t", {"timeout": 1}, id="a", queue="q", timeout=timedelta(minutes=1))
-items = [{"id": first, "in_": timedelta(hours=1)}, {"id": "b", "timeout": {"hard": 600}}]
+items = [{"id": first, "in_": timedelta(hours=1)}, {"id": "b"}]
 print([(id, id.created) for id in [first, *client.enqueue_many("t", items, queue="q")]])
-try: client.result(first, timeout=0.1)
-except TimeoutError: print("timed out")`;
+for call in [
+    lambda: etask.Client("${api.url}", patience=5),
+    lambda: client.enqueue_many("t", [{"timeout": {"hard": 600}}]),
+    lambda: client.result(first, timeout=0.1),
+]:
+    try: call()
+    except TypeError as error: print(str(error).split(",")[0])`;
   expect(await python("-c", program)).toEqual([
-    "<string> A bare number for patience is deprecated. Pass timedelta(seconds=5).",
-    "<string> A bare number for timeout.hard is deprecated. Pass timedelta(milliseconds=600).",
     "[('a', True), ('a', False), ('b', True)]",
-    "<string> A bare number for timeout is deprecated. Pass timedelta(seconds=0.1).",
-    "timed out",
+    "patience must be a timedelta",
+    "timeout.hard must be a timedelta",
+    "timeout must be a timedelta",
   ]);
 });
 

@@ -57,16 +57,18 @@ async function serveSecrets(allowed: () => readonly Right[], redact?: Redact): P
   const { app } = served;
   const headers = { token: "secret-header" };
   await app.createWorker({ drain: 0 }).start();
-  const ending = [ends, fails, order].map((task) => app.enqueue(task.name, INPUT, idAs(task)));
+  const ending = [ends, fails, order].map((task) =>
+    app.tasks.enqueue(task.name, INPUT, idAs(task)),
+  );
   for (const handle of await Promise.all(ending)) await handle.settle();
   await (await fails.delay(INPUT, { id: "removed" })).settle();
   await app.tasks.remove("removed");
-  await app.enqueue("ends", INPUT, { id: "queued", queue: "nobody", headers });
+  await app.tasks.enqueue("ends", INPUT, { id: "queued", queue: "nobody", headers });
   for (const task of [waits, pauses]) {
-    const handle = await app.enqueue(task.name, INPUT, idAs(task));
+    const handle = await app.tasks.enqueue(task.name, INPUT, idAs(task));
     await expect.poll(async () => (await handle.state()).state).toBe("scheduled");
   }
-  await app.enqueue("runs", INPUT, { id: "runs" });
+  await app.tasks.enqueue("runs", INPUT, { id: "runs" });
   await expect.poll(() => calls.length).toBe(1);
   calls[0]?.ctx.progress(10, "secret-detail" as never);
   await expect.poll(async () => (await app.tasks.get("runs"))?.progress?.percent).toBe(10);
@@ -228,7 +230,7 @@ test.each(Object.keys(CUTS))(
 test("dashboard: a redact that forgets to return the task shows nothing, and the log says why", async () => {
   await using served = await serveDashboard([], { redact: () => undefined as never });
   using failures = noteEvents("etask:loop:failed");
-  await served.app.enqueue("x", INPUT, { id: "a" });
+  await served.app.tasks.enqueue("x", INPUT, { id: "a" });
   const answer = await fetch(`${served.url}api/task?id=a`);
   expect([answer.status, leaksIn({ answer: await answer.text() })]).toEqual([500, {}]);
   expect(failures.seen).toMatchObject([

@@ -16,9 +16,9 @@ describe("search", () => {
     const { app } = served;
     const orders = ["NW-2026-88077", "NW-2026-88078"];
     for (const [n, order] of orders.entries()) {
-      await app.enqueue("order.fulfil", { order }, { id: `order/${n}`, queue: "orders" });
+      await app.tasks.enqueue("order.fulfil", { order }, { id: `order/${n}`, queue: "orders" });
     }
-    await app.enqueue("mail", {}, { queue: "mail" });
+    await app.tasks.enqueue("mail", {}, { queue: "mail" });
     await using watched = await openPage(browser, served.url);
     const { page } = watched;
     const field = page.getByRole("combobox", { name: /Find tasks/ });

@@ -19,9 +19,9 @@ test("dashboard: tasks are found by what is in them, as far as somebody may see 
   const client = createClient({ url: served.url });
   for (let n = 1; n <= 5; n += 1) {
     const input = { order: `NW-2026-${n}`, name: 'Siân "Si" Jones', to: "Anna@example.org" };
-    await app.enqueue("order.fulfil", input, { id: `o${n}` });
+    await app.tasks.enqueue("order.fulfil", input, { id: `o${n}` });
   }
-  await app.enqueue("mail.send", { order: "NW-2026-3" }, { id: "m", queue: "mail-eu" });
+  await app.tasks.enqueue("mail.send", { order: "NW-2026-3" }, { id: "m", queue: "mail-eu" });
   await failAll(app, await broken.delayMany([7]));
   const find = async (query: TaskQuery) => {
     const { rows, cursor, looked } = await client.get("tasks", query);

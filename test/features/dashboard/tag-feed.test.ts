@@ -1,4 +1,3 @@
-import { createHmac } from "node:crypto";
 import { expect, onTestFinished, test } from "vitest";
 import { followTask, followTasks, requestCancel } from "../../../src/client/index.ts";
 import { encrypt } from "../../../src/codec/index.ts";
@@ -39,7 +38,7 @@ async function first<T>(values: AsyncIterable<T>): Promise<T> {
 async function add({ app }: Fed, id: string, options: object = { tags }): Promise<void> {
   const before = Date.now();
   await poll(Date.now).toBeGreaterThan(before);
-  await app.enqueue("held", undefined, { id, ...options });
+  await app.tasks.enqueue("held", undefined, { id, ...options });
 }
 
 async function remove({ app }: Fed, id: string): Promise<void> {
@@ -169,7 +168,7 @@ test("tag feed: a cancel spares another tenant's task that takes the id meanwhil
 test("tag feed: a token for an id opens its retry, but no later task with that id", async () => {
   await using fed = await serveFeed();
   const { app, feed, url } = fed;
-  const { id: generated } = await app.enqueue("held");
+  const { id: generated } = await app.tasks.enqueue("held");
   await add(fed, "chosen");
   for (const id of ["chosen", generated]) {
     const token = feed.token(id, { cancel: true });
@@ -184,18 +183,12 @@ test("tag feed: a token for an id opens its retry, but no later task with that i
   }
 });
 
-test("tag feed: tokens of 0.3.0 work, and those of a server whose clock is behind", async () => {
+test("tag feed: the token of a server whose clock is behind works", async () => {
   await using fed = await serveFeed();
-  const { id } = await fed.app.enqueue("held");
-  await add(fed, "chosen");
-  const grant = { id: "chosen", until: Date.now() + 600_000, result: false };
-  const text = Buffer.from(JSON.stringify(grant)).toString("base64url");
-  const signature = createHmac("sha256", SECRET).update(`etask task feed\n${text}`);
+  const { id } = await fed.app.tasks.enqueue("held");
   const clock = { now: () => Date.now() - 600_000 } as never;
   const behind = createTaskFeed(Promise.resolve(fed.app), { secret: SECRET, clock });
-  for (const token of [`${text}.${signature.digest("base64url")}`, behind.token(id)]) {
-    expect((await first(followTask(fed.url, token))).state).toBe("pending");
-  }
+  expect((await first(followTask(fed.url, behind.token(id)))).state).toBe("pending");
 });
 
 test("tag feed: tokens are renewed unnoticed, and what happened meanwhile arrives", async () => {

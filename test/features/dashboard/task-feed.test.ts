@@ -6,7 +6,7 @@ import { SECRET, serveFeed } from "./served-feed.ts";
 test("task feed: a page follows its task to the end, also over a lost connection", async () => {
   await using fed = await serveFeed();
   const { app, feed, calls, url } = fed;
-  await app.enqueue("held", undefined, { id: "mine" });
+  await app.tasks.enqueue("held", undefined, { id: "mine" });
   const seen: FollowedTask[] = [];
   let lost = 0;
   const following = (async () => {
@@ -34,7 +34,7 @@ test("task feed: a page follows its task to the end, also over a lost connection
 test("task feed: a token for an id and a tag opens the task only if it has both", async () => {
   await using fed = await serveFeed();
   const { app, feed, url } = fed;
-  await app.enqueue("held", undefined, { id: "mine", tags: ["a"] });
+  await app.tasks.enqueue("held", undefined, { id: "mine", tags: ["a"] });
   const first = (tag: string) => followTask(url, feed.token({ id: "mine", tag })).next();
   await expect(first("b")).rejects.toMatchObject({ status: 404 });
   for await (const { state } of followTask(url, feed.token({ id: "mine", tag: "a" }))) {
@@ -47,7 +47,7 @@ test("task feed: a token for an id and a tag opens the task only if it has both"
 test("task feed: a token is for one task, for its time, and of this secret", async () => {
   await using fed = await serveFeed();
   const { app, feed, url } = fed;
-  await app.enqueue("held", undefined, { id: "mine" });
+  await app.tasks.enqueue("held", undefined, { id: "mine" });
   const follow = async (token: string) => {
     for await (const { result } of followTask(url, token)) return `followed, ${result}`;
     return "ended";
@@ -78,7 +78,7 @@ test("task feed: all tasks of a page share a connection, each with its own end",
   const { app, feed, calls, url, connections } = fed;
   await app.createWorker({ concurrency: 20, drain: 0 }).start();
   const ids = Array.from({ length: 12 }, (_, n) => `t${n}`);
-  for (const id of ids) await app.enqueue("held", undefined, { id });
+  for (const id of ids) await app.tasks.enqueue("held", undefined, { id });
   await expect.poll(() => calls.length).toBe(12);
   const seen = new Map<string, string>();
   const follow = async (id: string) => {
@@ -91,7 +91,7 @@ test("task feed: all tasks of a page share a connection, each with its own end",
   expect(await refused).toBe(404);
   expect(connections()).toBe(1);
   await app.tasks.cancel("t0");
-  await app.enqueue("held", undefined, { id: "late" });
+  await app.tasks.enqueue("held", undefined, { id: "late" });
   const late = follow("late");
   await expect.poll(() => seen.get("late")).toBe("running");
   fed.cut();

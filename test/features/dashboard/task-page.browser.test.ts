@@ -68,18 +68,18 @@ test("task page: each state has one sentence, and highlights only safe help", as
   await using served = await serveDashboard([pay, retried, held, ...WORKFLOWS]);
   const { app } = served;
   await failAll(app, [
-    await app.enqueue("pay", 0, { id: "failed" }),
-    await app.enqueue("pay", 0, { id: "unique", unique: "key" }),
-    await app.enqueue("pay", 0, { id: "once", atMostOnce: true }),
+    await app.tasks.enqueue("pay", 0, { id: "failed" }),
+    await app.tasks.enqueue("pay", 0, { id: "unique", unique: "key" }),
+    await app.tasks.enqueue("pay", 0, { id: "once", atMostOnce: true }),
   ]);
   await app.createWorker({ queues: ["default"], awake: 0 }).start();
   const worker = app.createWorker({ queues: ["lost"], drain: 0 });
   await worker.start();
-  for (const { name } of WORKFLOWS) await app.enqueue(name, 0, { id: name });
-  await app.enqueue("retried", 0, { id: "backoff" });
-  await app.enqueue("held", 0, { id: "unknown", queue: "lost" });
-  await app.enqueue("pay", 0, { id: "waiting", queue: "other" });
-  for (const id of ["later", "cancelled"]) await app.enqueue("pay", 0, { id, in: "1h" });
+  for (const { name } of WORKFLOWS) await app.tasks.enqueue(name, 0, { id: name });
+  await app.tasks.enqueue("retried", 0, { id: "backoff" });
+  await app.tasks.enqueue("held", 0, { id: "unknown", queue: "lost" });
+  await app.tasks.enqueue("pay", 0, { id: "waiting", queue: "other" });
+  for (const id of ["later", "cancelled"]) await app.tasks.enqueue("pay", 0, { id, in: "1h" });
   await app.tasks.cancel("cancelled");
   const ids = ["sleeping", "asking", "backoff", "undo-failed"];
   await expect
@@ -190,7 +190,7 @@ test("a schedule is removed from its menu, and a store without statistics says s
 test("a queue's tasks are removed or purged from menus, which fit a phone", async () => {
   await using served = await serveDashboard([pay]);
   const { app } = served;
-  for (const id of ["a", "b"]) await app.enqueue("pay", undefined, { id });
+  for (const id of ["a", "b"]) await app.tasks.enqueue("pay", undefined, { id });
   const phone = { width: 360, colorScheme: "light" } as const;
   await using watched = await openPage(browser, `${served.url}#/queue/default`, phone);
   const { page } = watched;

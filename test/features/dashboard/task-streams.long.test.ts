@@ -44,7 +44,7 @@ async function read(events: AsyncIterable<StreamEvent<unknown>>, seen: unknown[]
 
 async function begin(app: App) {
   await app.createWorker().start();
-  return app.enqueue("teller", { card: "4242" }, { id: "a", tags: ["acme"] });
+  return app.tasks.enqueue("teller", { card: "4242" }, { id: "a", tags: ["acme"] });
 }
 
 test("followStream: each event comes once, across lost connections, renewals and retries", async () => {
@@ -112,7 +112,7 @@ test("followStream: a token opens only the streams that it names, of its own tas
   await app.tasks.remove("a");
   await poll(Date.now).toBeGreaterThan(signedBy);
   tell("second", "end");
-  await (await app.enqueue("teller", 1, { id: "a" })).result();
+  await (await app.tasks.enqueue("teller", 1, { id: "a" })).result();
   expect([await outcome(own), await outcome(acme, { id: "a" })]).toEqual([404, 404]);
   expect(await outcome(feed.token("a", { streams }))).toEqual(["second"]);
 });
@@ -157,7 +157,7 @@ class WatchedStore extends PassingStore {
 test("feed.fetch: a silent stream ends by itself, and one that is left frees its watch", async () => {
   const [store, clock] = [new WatchedStore(createMemoryStorage().open()), createVirtualClock()];
   await using fed = await serveFeed({ store }, clock);
-  const { id } = await fed.app.enqueue("held", undefined);
+  const { id } = await fed.app.tasks.enqueue("held", undefined);
   const headers = { authorization: `Bearer ${fed.feed.token(id, { streams })}` };
   const get = () => fed.feed.fetch(new Request(`${fed.url}?stream=answer`, { headers }));
   const unread = await get();

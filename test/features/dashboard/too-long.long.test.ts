@@ -201,7 +201,8 @@ test("a schedule falls behind until its runs are shorter", async () => {
 test("a backlog is not counted under the name of its first tasks", async () => {
   await using world = createWorld();
   const app = await world.app();
-  for (const name of [...times(400, "purge"), ...times(100, "mail")]) await app.enqueue(name, 0);
+  for (const name of [...times(400, "purge"), ...times(100, "mail")])
+    await app.tasks.enqueue(name, 0);
   expect((await after(world, 1))[0]?.message).toMatch(/^500 tasks are waiting/);
 });
 

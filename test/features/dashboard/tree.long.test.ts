@@ -76,8 +76,8 @@ test("tree: of a task without steps nothing is read but itself", async () => {
   await using world = createWorld();
   const held = holdStore(TroubledStore);
   const app = await world.app([], { decorate: held.decorate, beat: false });
-  await app.enqueue("x", 1, { id: "node-7" });
-  for (let n = 0; n < 200; n += 1) await app.enqueue("x", n, { id: `node-7/${n}` });
+  await app.tasks.enqueue("x", 1, { id: "node-7" });
+  for (let n = 0; n < 200; n += 1) await app.tasks.enqueue("x", n, { id: `node-7/${n}` });
   const before = held.store.entriesRead;
   expect((await app.tasks.tree("node-7"))?.steps).toEqual([]);
   expect(held.store.entriesRead - before).toBeLessThan(5);

@@ -30,7 +30,7 @@ test("dashboard: workflows in progress are listed, the oldest first, with what t
   await order.delay(true, { id: "large" });
   await order.delay(false, { id: "late" });
   await order.delay(false, { id: "later" });
-  await app.enqueue("order", false, { id: "tomorrow", in: "1d" });
+  await app.tasks.enqueue("order", false, { id: "tomorrow", in: "1d" });
   const client = createClient({ url: served.url });
   const rows = async (query: object = {}) => {
     const answer = await client.get("tasks", { tab: "workflows", ...query });

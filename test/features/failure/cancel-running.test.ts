@@ -46,10 +46,10 @@ test("cancel: a running task is told from another app, obeys and is cancelled", 
   const { id } = await task.delay(undefined);
   await world.until(() => worker.running === 1);
 
-  const receipt = await elsewhere.broker.cancel(id, WHO);
+  const receipt = await elsewhere.tasks.cancel(id, WHO);
   expect(receipt).toMatchObject({ outcome: "requested", state: "running" });
   const before = world.clock.now();
-  const end = await world.drive(elsewhere.handle(id).settle());
+  const end = await world.drive(elsewhere.tasks.handle(id).settle());
 
   expect(end).toEqual({ state: "cancelled" });
   expect(world.clock.now() - before).toBeLessThan(100);
@@ -84,7 +84,7 @@ test.each([
   const { id } = await task.delay(undefined);
   await world.until(() => worker.running === 1);
   const elsewhere = await world.app();
-  await world.drive(elsewhere.broker.cancel(id, options));
+  await world.drive(elsewhere.tasks.cancel(id, options));
   await world.clock.advance(1_000);
   const toldBefore = [...reasons];
   isBroken = false;
@@ -101,14 +101,14 @@ test("cancel: twice, or after the end, says so and changes nothing", async () =>
   await app.createWorker().start();
   const { id } = await held.task.delay();
   await world.until(() => held.running() === 1);
-  await app.broker.cancel(id, WHO);
+  await app.tasks.cancel(id, WHO);
   const { revision } = world.storage;
-  expect(await app.broker.cancel(id)).toMatchObject({ outcome: "already-requested" });
+  expect(await app.tasks.cancel(id)).toMatchObject({ outcome: "already-requested" });
   expect(world.storage.revision).toBe(revision);
   held.calls[0]?.end.reject(new Error("stopped"));
-  await world.drive(app.handle(id).settle());
-  expect(await app.broker.cancel(id)).toMatchObject({ outcome: "ended", state: "cancelled" });
-  await expect(app.broker.cancel("nobody")).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  await world.drive(app.tasks.handle(id).settle());
+  expect(await app.tasks.cancel(id)).toMatchObject({ outcome: "ended", state: "cancelled" });
+  await expect(app.tasks.cancel("nobody")).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
 });
 
 test("cancel: a handler that finishes all the same has succeeded, and leaves nothing behind", async () => {
@@ -118,9 +118,9 @@ test("cancel: a handler that finishes all the same has succeeded, and leaves not
   await app.createWorker().start();
   const { id } = await held.task.delay();
   await world.until(() => held.running() === 1);
-  await app.broker.cancel(id, WHO);
+  await app.tasks.cancel(id, WHO);
   held.calls[0]?.end.resolve("done");
-  expect(await world.drive(app.handle(id).result())).toBe("done");
+  expect(await world.drive(app.tasks.handle(id).result())).toBe("done");
   await world.clock.advance(60_000);
   expect(await left(world)).toEqual([]);
   expect((await world.store.range(prefixRange(`task/${id}#cancel`))).entries).toEqual([]);
@@ -135,8 +135,8 @@ test("cancel: a deaf handler is given up after its grace, and is a zombie", asyn
   const { id } = await deaf.task.delay();
   await world.until(() => deaf.running() === 1);
   const before = world.clock.now();
-  await app.broker.cancel(id, { ...WHO, grace: "3s" });
-  await world.drive(app.handle(id).settle());
+  await app.tasks.cancel(id, { ...WHO, grace: "3s" });
+  await world.drive(app.tasks.handle(id).settle());
   expect(world.clock.now() - before).toBeGreaterThanOrEqual(3_000);
   expect(world.clock.now() - before).toBeLessThan(3_200);
   expect((await app.backend.get(id))?.cancel).toMatchObject({ ...WHO, forced: true });
@@ -151,10 +151,10 @@ test("cancel: one that fails or snoozes after the wish does not run again", asyn
   await app.createWorker().start();
   const { id } = await held.task.delay();
   await world.until(() => held.running() === 1);
-  const cancelling = app.broker.cancel(id, WHO);
+  const cancelling = app.tasks.cancel(id, WHO);
   held.calls[0]?.end.reject(new Error("boom"));
   await world.drive(cancelling);
-  const end = await world.drive(app.handle(id).settle());
+  const end = await world.drive(app.tasks.handle(id).settle());
   await world.clock.advance(60_000);
   expect(["cancelled", "succeeded"]).toContain(end.state);
   expect(held.calls.length).toBeLessThanOrEqual(2);
@@ -172,11 +172,11 @@ test("a cancel survives the worker: its rescuer cancels instead of running again
   await world.until(() => held.running() === 1);
   const app = await world.app([other.task]);
   await app.createWorker().start();
-  await app.broker.cancel(id, { ...WHO, grace: "1h" });
+  await app.tasks.cancel(id, { ...WHO, grace: "1h" });
   // The lease goes, as it does when the process dies.
   const entry = await world.store.get(workerKey(worker.id as string));
   await world.store.revoke(entry?.lease as string);
-  const end = await world.drive(app.handle(id).settle());
+  const end = await world.drive(app.tasks.handle(id).settle());
   expect(end.state).toBe("cancelled");
   expect(other.calls).toEqual([]);
   held.calls[0]?.end.resolve(undefined);
@@ -190,8 +190,8 @@ test("Beat ends a cancelled task whose worker never hears of it", async () => {
   app.createBeat().start();
   const { id } = await task.delay();
   const taken = await world.drive(consumer.broker.dequeue(id));
-  await app.broker.cancel(id, { ...WHO, grace: "2s" });
-  const end = await world.drive(app.handle(id).settle());
+  await app.tasks.cancel(id, { ...WHO, grace: "2s" });
+  const end = await world.drive(app.tasks.handle(id).settle());
   expect(end.state).toBe("cancelled");
   expect((await app.backend.get(id))?.cancel?.forced).toBe(true);
   await expect(taken?.succeed(1)).rejects.toMatchObject({ code: "ATTEMPT_STALE" });

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { Backend } from "../../../src/app/model.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { defineQuickTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -13,8 +12,8 @@ async function keysOf({ store }: World, prefix: string): Promise<string[]> {
 test("cancel: a task that waits has ended at once, and its place in the queue is gone", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const { id } = await app.enqueue("quick");
-  expect(await app.broker.cancel(id, WHO)).toMatchObject({
+  const { id } = await app.tasks.enqueue("quick");
+  expect(await app.tasks.cancel(id, WHO)).toMatchObject({
     id,
     outcome: "cancelled",
     state: "cancelled",
@@ -24,7 +23,7 @@ test("cancel: a task that waits has ended at once, and its place in the queue is
   expect(await keysOf(world, "expire/")).toHaveLength(1);
   const view = await app.backend.get(id);
   expect(view).toMatchObject({ state: "cancelled", attempt: 0, attempts: [], cancel: WHO });
-  await expect(app.handle(id).result()).rejects.toMatchObject({ code: "TASK_CANCELLED" });
+  await expect(app.tasks.handle(id).result()).rejects.toMatchObject({ code: "TASK_CANCELLED" });
 });
 
 test("cancel: a delayed task never starts, also one that has a state already", async () => {
@@ -35,7 +34,7 @@ test("cancel: a delayed task never starts, also one that has a state already", a
   const moved = await quick.delay({ n: 2 }, { in: "1m" });
   await app.broker.update(moved.id, { priority: 9 });
   for (const { id } of [fresh, moved]) {
-    expect(await app.broker.cancel(id)).toMatchObject({ outcome: "cancelled" });
+    expect(await app.tasks.cancel(id)).toMatchObject({ outcome: "cancelled" });
   }
   expect(await keysOf(world, "due/")).toEqual([]);
   await app.createWorker().start();
@@ -51,10 +50,10 @@ test("a cancelled task is in the store as such, so no worker that comes later ru
   const producer = await world.app([quick]);
   const handles = await quick.delayMany([{ n: 1 }, { n: 2 }, { n: 3 }]);
   const cancelled = handles[1]?.id ?? "";
-  await producer.broker.cancel(cancelled);
+  await producer.tasks.cancel(cancelled);
   await (await world.app([defineQuickTask("quick")])).createWorker().start();
   await world.drive(
-    Promise.all(handles.map(({ id }) => producer.handle(id).settle({ timeout: "1m" }))),
+    Promise.all(handles.map(({ id }) => producer.tasks.handle(id).settle({ timeout: "1m" }))),
   );
   const states = handles.map(async ({ id }) => (await producer.backend.get(id))?.state);
   expect(await Promise.all(states)).toEqual(["succeeded", "cancelled", "succeeded"]);
@@ -63,17 +62,17 @@ test("a cancelled task is in the store as such, so no worker that comes later ru
 test("cancel: of two at once one cancels, the other is told that it has ended", async () => {
   await using world = createWorld();
   const [one, two] = [await world.app(), await world.app()];
-  const { id } = await one.enqueue("quick");
-  const receipts = await Promise.all([one.broker.cancel(id), two.broker.cancel(id)]);
+  const { id } = await one.tasks.enqueue("quick");
+  const receipts = await Promise.all([one.tasks.cancel(id), two.tasks.cancel(id)]);
   expect(receipts.map(({ outcome }) => outcome).sort()).toEqual(["cancelled", "ended"]);
 });
 
 test("cancel: the retention of the queue holds where the task says nothing", async () => {
   await using world = createWorld();
   const app = await world.app();
-  await app.queues.configure("q", { retention: { failed: "1m" } });
-  const { id } = await app.enqueue("quick", undefined, { queue: "q" });
-  await app.broker.cancel(id);
+  await app.queues.set("q", { retention: { failed: "1m" } });
+  const { id } = await app.tasks.enqueue("quick", undefined, { queue: "q" });
+  await app.tasks.cancel(id);
   await app.createBeat().start();
   await world.clock.advance(60_000);
   expect(await app.backend.get(id)).toBeDefined();
@@ -84,27 +83,25 @@ test("cancel: the retention of the queue holds where the task says nothing", asy
 test("cancel: what is not allowed is refused, and the store is unchanged", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const { id } = await app.enqueue("quick");
+  const { id } = await app.tasks.enqueue("quick");
   const { revision } = world.storage;
   const invalid = { code: "INVALID_OPTIONS" };
-  await expect(app.broker.cancel(id, { reason: "x".repeat(501) })).rejects.toMatchObject(invalid);
-  await expect(app.broker.cancel(id, { by: "" })).rejects.toMatchObject(invalid);
-  await expect(app.broker.cancel(id, { by: "x".repeat(101) })).rejects.toMatchObject(invalid);
-  await expect(app.broker.cancel(id, { grace: "2d" })).rejects.toMatchObject(invalid);
-  await expect(app.broker.cancel(id, { grace: -1 })).rejects.toMatchObject(invalid);
-  await expect(app.broker.cancel(id, { why: "x" } as object)).rejects.toMatchObject(invalid);
-  await expect(app.broker.cancel("not an id")).rejects.toMatchObject(invalid);
-  await expect(app.broker.cancel("nobody")).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  await expect(app.tasks.cancel(id, { reason: "x".repeat(501) })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.cancel(id, { by: "" })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.cancel(id, { by: "x".repeat(101) })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.cancel(id, { grace: "2d" })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.cancel(id, { grace: -1 })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.cancel(id, { why: "x" } as object)).rejects.toMatchObject(invalid);
+  await expect(app.tasks.cancel("not an id")).rejects.toMatchObject(invalid);
+  await expect(app.tasks.cancel("nobody")).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
   expect(world.storage.revision).toBe(revision);
 });
 
 test("handle: offers what the broker does about its task", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const { id } = await app.enqueue("quick", { n: 1 }, { in: "1m" });
-  const { clock, random } = world;
-  const backend = new Backend(app.store, { clock, random }, app.broker);
-  const handle = backend.handle({ id, revision: 0, created: false });
+  const { id } = await app.tasks.enqueue("quick", { n: 1 }, { in: "1m" });
+  const handle = app.tasks.handle(id);
   await handle.setPriority(7);
   await handle.edit({ n: 2 });
   await handle.reschedule("now");
@@ -112,5 +109,4 @@ test("handle: offers what the broker does about its task", async () => {
   expect(await handle.cancel(WHO)).toMatchObject({ outcome: "cancelled" });
   const next = await handle.retry();
   expect(await next.state()).toMatchObject({ state: "pending", generation: 2 });
-  await backend.close();
 });

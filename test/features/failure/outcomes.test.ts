@@ -240,7 +240,7 @@ test("keep nothing: whoever waits gets the result, and the task is gone at once"
   const elsewhere = await world.app();
   await world.app([scripted.task]);
   const handle = await scripted.task.delay(undefined);
-  const results = [handle.result(), elsewhere.handle(handle.id).result()];
+  const results = [handle.result(), elsewhere.tasks.handle(handle.id).result()];
   expect(await world.drive(Promise.all(results))).toEqual(["done", "done"]);
   await world.until(async () => (await elsewhere.backend.get(handle.id)) === undefined);
   expect(await elsewhere.backend.get(handle.id)).toBeUndefined();

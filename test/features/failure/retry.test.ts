@@ -116,7 +116,7 @@ test("retry: the policy is the task's, whoever enqueued it without knowing it", 
     retry: { attempts: 2, backoff: "immediate" },
   });
   await (await world.app([task])).createWorker().start();
-  const handle = await (await world.app()).enqueue("fails");
+  const handle = await (await world.app()).tasks.enqueue("fails");
   expect(await world.drive(handle.result())).toBe("done");
   expect(starts).toHaveLength(2);
 });
@@ -139,7 +139,7 @@ test.each([
     },
   });
   await (await world.app([task], { payloadBytesMax: 1_000 })).createWorker().start();
-  const handle = await (await world.app()).enqueue("t", given.input ?? 7);
+  const handle = await (await world.app()).tasks.enqueue("t", given.input ?? 7);
   const end = await world.drive(handle.settle());
   expect(end).toMatchObject({ state: "failed", error: { code } });
   expect(calls).toBe("input" in given ? 0 : 1);

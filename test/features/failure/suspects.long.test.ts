@@ -14,7 +14,7 @@ test("deploys: three that run into SIGKILL end no healthy task", async () => {
   await using world = createWorld();
   const { task, calls } = defineHeldTask<number>("held");
   const producer = await world.app([task]);
-  const handle = await producer.enqueue("held", 1);
+  const handle = await producer.tasks.enqueue("held", 1);
   for (let deploy = 1; deploy <= 5; deploy += 1) {
     const { worker, kill } = await startWorker(world, [task]);
     await world.until(() => calls.length === deploy);
@@ -42,7 +42,7 @@ test("deploys: one that runs into SIGKILL uses up no attempt of the retry policy
     retry: { attempts: 2, backoff: "immediate" },
   });
   const producer = await world.app([task]);
-  const handle = await producer.enqueue("held", 1);
+  const handle = await producer.tasks.enqueue("held", 1);
   const { worker, kill } = await startWorker(world, [task]);
   await world.until(() => calls.length === 1);
   worker.stop();
@@ -64,7 +64,7 @@ test.each([
   await using world = createWorld();
   const { task, calls } = defineHeldTask<number>("held");
   const producer = await world.app([task], { beat: false });
-  const handle = await producer.enqueue("held", 1);
+  const handle = await producer.tasks.enqueue("held", 1);
   for (let lost = 0; lost < 3; lost += 1) {
     const { kill } = await startWorker(world, [task], { aheadMs: lost * apartMs });
     await world.until(() => calls.length === lost + 1);
@@ -86,7 +86,7 @@ test.each([
     const { task, calls } = defineHeldTask<number>("held");
     const producer = await world.app([task], { beat: false });
     const ids = Array.from({ length: 6 }, (_, n) => `t${n}`);
-    for (const [n, id] of ids.entries()) await producer.enqueue("held", n, { id });
+    for (const [n, id] of ids.entries()) await producer.tasks.enqueue("held", n, { id });
     const stateOf = async (id: string) => (await producer.backend.get(id))?.state;
     const culpritFailed = async () => (await stateOf("t3")) === "failed";
     let crashes = 0;
@@ -117,7 +117,7 @@ test("neighbours: none counts a loss when their worker names the task that ends 
   const { task, calls } = defineHeldTask<number>("held");
   const producer = await world.app([task], { beat: false });
   const ids = ["t0", "t1", "t2"];
-  for (const [n, id] of ids.entries()) await producer.enqueue("held", n, { id });
+  for (const [n, id] of ids.entries()) await producer.tasks.enqueue("held", n, { id });
   for (let deaths = 0; deaths < 3; deaths += 1) {
     const before = calls.length;
     const { worker, kill } = await startWorker(world, [task], { concurrency: 10 });

@@ -47,7 +47,7 @@ test("at most once: the definition holds for a task that was enqueued by its nam
   const { task, calls } = defineHeldTask("pay", ONCE);
   const { kill } = await startMortalWorker(world, [task]);
   const producer = await world.app();
-  const handle = await world.drive(producer.enqueue("pay", undefined));
+  const handle = await world.drive(producer.tasks.enqueue("pay", undefined));
   await world.until(() => calls.length === 1);
   await kill();
   await world.drive((await world.app([task])).createWorker().start());

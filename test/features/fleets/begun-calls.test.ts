@@ -19,7 +19,7 @@ test.each([
   await using fleet = createFleet(world);
   for (const name of ["n1", "n2"]) await fleet.startAgent(name, world.storage.open());
   const old = await fleet.startWorker([rpcTask(FORMAT)]);
-  const handle = await world.drive(old.app.enqueue("format", "sda"));
+  const handle = await world.drive(old.app.tasks.enqueue("format", "sda"));
   const first = await fleet.begun(1);
   await world.drive(old.worker.stop());
 
@@ -39,7 +39,7 @@ test("at most once: a rescued task that a node has begun gets no other input", a
   const agent = await fleet.startAgent("n1", node);
   const held = holdStore(TroubledStore);
   const lost = await fleet.startWorker([rpcTask(FORMAT)], held.decorate);
-  const { id } = await world.drive(lost.app.enqueue("format", "sda"));
+  const { id } = await world.drive(lost.app.tasks.enqueue("format", "sda"));
   await fleet.begun(1);
   held.store.away = true;
   node.away = true;
@@ -60,7 +60,7 @@ test("agent: a call goes on if the answer to the first registration is lost", as
   await using world = createWorld();
   await using fleet = createFleet(world);
   const { app } = await fleet.startWorker([rpcTask(FORMAT)]);
-  const handle = await world.drive(app.enqueue("format", "sda"));
+  const handle = await world.drive(app.tasks.enqueue("format", "sda"));
   class LosingStore extends PassingStore {
     override async commit(parts: readonly Part[]) {
       const results = await super.commit(parts);

@@ -104,7 +104,7 @@ test("broken node: it stops attracting new tasks, and is tried again later", asy
 async function openWithRetry(options: Parameters<typeof open>[0] = {}) {
   const pool = await open(options);
   await pool.startHealthy("good");
-  await pool.world.drive(pool.app.enqueue("work", undefined, { totalTimeout: "1d" }));
+  await pool.world.drive(pool.app.tasks.enqueue("work", undefined, { totalTimeout: "1d" }));
   await pool.begun(1);
   await pool.startBroken("bad", () => new Error("no disk"));
   await pool.enqueue("t");

@@ -317,7 +317,7 @@ test.concurrent(
 test.concurrent("resolving a task that has timed out warns while its call runs", SLOW, async () => {
   await using fleet = await openFleet();
   const input = { node: "a", deaf: true };
-  const task = await fleet.app.enqueue("once", input, { id: "a", timeout: "5s" });
+  const task = await fleet.app.tasks.enqueue("once", input, { id: "a", timeout: "5s" });
   await fleet.begun(1);
   await task.settle(WAIT);
   const { warnings } = await fleet.app.tasks.resolve("a", { result: null });

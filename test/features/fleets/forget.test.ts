@@ -134,7 +134,7 @@ test.each(["stays off", "is replaced"])(
       if (node === "is replaced") await cluster.startAgent("n", { methods: { work: () => {} } });
       return entry;
     });
-    const handle = await cli.enqueue("work", N);
+    const handle = await cli.tasks.enqueue("work", N);
     expect((await handle.settle(WAIT)).state).toBe("cancelled");
   },
 );

@@ -35,7 +35,7 @@ test.each(CASES)(
     };
     await fleet.startAgent("a", world.store, { methods: { work } });
     const app = await world.app(tasks, { beat: false });
-    await world.drive(app.enqueue(name, null, { id: "x" }));
+    await world.drive(app.tasks.enqueue(name, null, { id: "x" }));
     await world.until(() => calls.length > 0);
 
     store.away = worker !== "alive";
@@ -47,7 +47,7 @@ test.each(CASES)(
     expect(calls[0]?.signal.aborted).toBe(true);
 
     await fleet.startWorker(tasks);
-    const next = await world.drive(app.enqueue("repair", null));
+    const next = await world.drive(app.tasks.enqueue("repair", null));
     await world.drive(world.clock.sleep(30_000));
     expect(calls).toHaveLength(1);
     end.resolve();

@@ -28,7 +28,7 @@ async function open() {
     return end.promise;
   };
   const agent = await fleet.startAgent("a", world.store, { methods: { work } });
-  const task = await world.drive(app.enqueue("repair", null, { id: "x" }));
+  const task = await world.drive(app.tasks.enqueue("repair", null, { id: "x" }));
   await world.until(() => calls.length > 0);
   await fleet.startAgent("b", world.store);
   return {
@@ -53,7 +53,7 @@ test("a method keeps its call and its permit after its agent has stopped", async
   const askedAt = world.clock.now();
   await world.drive(fleet.agent.stop());
   expect(world.clock.now() - askedAt).toBeLessThan(6_000);
-  await world.drive(app.enqueue("repair", null, { id: "y" }));
+  await world.drive(app.tasks.enqueue("repair", null, { id: "y" }));
   await expect(world.drive(app.agents.drain("a", { wait: "1s" }))).rejects.toThrow("(x)");
   expect(fleet.works).toEqual([]);
   expect(await fleet.node()).toMatchObject({ calls: [{ id: "x" }], permits: [{ task: "x" }] });

@@ -23,7 +23,7 @@ async function openNode() {
 
 test.for(["stop", "cancel"])("plans: a retry warns of a call that a %s has ended", async (how) => {
   await using node = await openNode();
-  const task = await node.app.enqueue("format", {}, { id: "x" });
+  const task = await node.app.tasks.enqueue("format", {}, { id: "x" });
   await node.begun(1);
   await (how === "stop" ? node.agent.stop() : task.cancel());
   await task.settle(WAIT);
@@ -34,7 +34,7 @@ test.for(["stop", "cancel"])("plans: a retry warns of a call that a %s has ended
 
 test("plans: a retry warns until the earlier call has a result, or if it has another input", async () => {
   await using node = await openNode();
-  const task = await node.app.enqueue("format", { deaf: true }, { id: "x" });
+  const task = await node.app.tasks.enqueue("format", { deaf: true }, { id: "x" });
   const { end } = await node.begun(1);
   await task.cancel({ grace: 0 });
   await task.settle(WAIT);
@@ -59,7 +59,7 @@ test.for([
   async ([, id, options]) => {
     await using node = await openNode();
     const { tasks } = node.app;
-    const task = await node.app.enqueue("renew", { deaf: true }, { id: "x" });
+    const task = await node.app.tasks.enqueue("renew", { deaf: true }, { id: "x" });
     const { end } = await node.begun(1);
     await tasks.cancel("x/format", { grace: 0 });
     await task.settle(WAIT);

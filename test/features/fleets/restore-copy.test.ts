@@ -34,7 +34,7 @@ test("copy of the store: its worker can neither take over a call nor cancel it",
   const work = await fleet.begun(1);
   const copy = await copyOf(world);
   const { app: staging } = await fleet.startWorker([define()], () => copy);
-  const copied = await world.drive(staging.handle(task.id).settle());
+  const copied = await world.drive(staging.tasks.handle(task.id).settle());
   expect(copied).toMatchObject({ state: "failed", error: { code: "ATTEMPT_STALE" } });
   expect(JSON.stringify(copied)).toContain("etask store restored --copy");
 

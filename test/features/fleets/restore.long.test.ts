@@ -60,14 +60,14 @@ test.concurrent.for([
 
     await server.ctl("snapshot", "save", join(folder, "etask.db"));
     gate.resolve();
-    await Promise.all(ids.map((id) => app.handle(id).result(WAIT)));
+    await Promise.all(ids.map((id) => app.tasks.handle(id).result(WAIT)));
     // The agent has nothing more to report, and the snapshot says that it is full.
     await agentSays({ free: 1, room: { idle: true } });
     const later = await local.delay("later", { in: "1h" });
     await server.restore(join(folder, "etask.db"), ...flags);
 
     await using operator = await createApp({ store: server.url, beat: false, logger: false });
-    const ends = await Promise.all(ids.map((id) => operator.handle(id).settle(WAIT)));
+    const ends = await Promise.all(ids.map((id) => operator.tasks.handle(id).settle(WAIT)));
     context.expect(ends.map(({ state }) => state)).toEqual(ids.map(() => "succeeded"));
     // The agent still remembers the results of its calls.
     context.expect(begun.filter((name) => name !== "local").toSorted()).toEqual(["sda", "sdb"]);
@@ -83,7 +83,7 @@ test("restore: a copy of the embedded store has its tasks as they were", async (
   const work = async () => {
     await using app = await open();
     await app.createWorker().start();
-    return await app.handle("waiting").result(WAIT);
+    return await app.tasks.handle("waiting").result(WAIT);
   };
   const enqueue = async (id: string) => {
     await using _app = await open();

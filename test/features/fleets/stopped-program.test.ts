@@ -23,7 +23,7 @@ async function openFormat() {
   const format = rpcTask({ name: "format", method: "work", agent: "a", atMostOnce: true });
   const cluster = await openCluster([format]);
   const [agent] = await Promise.all([cluster.startAgent("a"), cluster.startWorker()]);
-  const task = await cluster.app.enqueue("format", { deaf: true }, { id: "x" });
+  const task = await cluster.app.tasks.enqueue("format", { deaf: true }, { id: "x" });
   const view = () => cluster.app.tasks.get("x");
   return { ...cluster, agent, task, view, work: await cluster.begun(1) };
 }

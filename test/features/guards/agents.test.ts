@@ -76,7 +76,8 @@ async function open(options: TaskOptions = {}, { isRestorable = false } = {}) {
     startWorker,
     fleet,
     get,
-    enqueue: (node = "a", id = "t") => world.drive(worker.app.enqueue("format", node, { id })),
+    enqueue: (node = "a", id = "t") =>
+      world.drive(worker.app.tasks.enqueue("format", node, { id })),
     nodesThatRan: () => fleet.works.map(({ node }) => node),
     /** The task at its end, or after 30 s. */
     ended: async () => {
@@ -507,7 +508,9 @@ describe("a task that is about to wait for its agent", () => {
     const { world, operator } = scene;
     await (await startNode(scene)).stop();
     // The operator lacks the definition, so only the worker knows the task's node.
-    const held = await world.hold(waiting, () => operator.enqueue("format", "a", { id: "t" }));
+    const held = await world.hold(waiting, () =>
+      operator.tasks.enqueue("format", "a", { id: "t" }),
+    );
     await world.drive(operator.agents.forget("a"));
     await held.release();
     expect((await scene.ended()).state).toBe("cancelled");

@@ -452,7 +452,7 @@ describe("agents", () => {
     beat.start();
     await world.until(() => beat.leading);
     await t.fleet.startWorker([rpcTask({ name: "repair", method: "work", agent: "a" })]);
-    await world.drive(app.enqueue("repair", "first", { id }));
+    await world.drive(app.tasks.enqueue("repair", "first", { id }));
     await world.until(() => t.calls.length > 0);
     await world.drive(app.tasks.cancel(id, { grace: 0 }));
     await world.until(async () => (await t.stateOf()) === "cancelled");
@@ -463,7 +463,7 @@ describe("agents", () => {
 
   test("a late result is not shown for a new task with the same id", async () => {
     await using t = await lateResult();
-    await t.world.drive(t.app.enqueue("other", null, { id, in: "1h" }));
+    await t.world.drive(t.app.tasks.enqueue("other", null, { id, in: "1h" }));
     await t.held.release();
     await t.world.clock.advance(3_000);
     expect((await t.app.tasks.get(id))?.lateResult).toBeUndefined();
@@ -474,7 +474,7 @@ describe("agents", () => {
     await using t = await lateResult();
     const { world, app } = t;
     const accepting = await world.hold(putting("accepted/"), () =>
-      app.enqueue("repair", "second", { id }),
+      app.tasks.enqueue("repair", "second", { id }),
     );
     await t.held.release();
     const held = await world.hold(deleting("accepted/"));
@@ -525,7 +525,7 @@ describe("upkeep", () => {
     await using t = await open();
     const request = () => t.write(put(SCAN_KEY, NOTHING));
     const { kill } = await startMortalWorker(t.world, [task], { drain: 0 });
-    await t.world.drive(t.app.enqueue("job", null, { id }));
+    await t.world.drive(t.app.tasks.enqueue("job", null, { id }));
     await t.world.until(() => calls.length > 0);
     await request();
     const held = await t.world.hold(deleting(SCAN_KEY), () => t.app.createBeat().start());
@@ -551,7 +551,7 @@ describe("upkeep", () => {
     usedBytes = 900;
     await t.leadFor(10, "space");
     await held.release();
-    await expect(t.world.drive(t.app.enqueue("job", null))).rejects.toMatchObject({
+    await expect(t.world.drive(t.app.tasks.enqueue("job", null))).rejects.toMatchObject({
       code: "STORE_NEARLY_FULL",
     });
   });
@@ -602,7 +602,7 @@ describe("store repair", () => {
   async function stranded() {
     const t = await open();
     const { store, clock } = t.world;
-    await t.world.drive(t.app.enqueue("job", null, { id, in: 100 }));
+    await t.world.drive(t.app.tasks.enqueue("job", null, { id, in: 100 }));
     await t.lose("due/");
     await clock.advance(200);
     const repair = async () => {

@@ -90,7 +90,7 @@ describe("sweeps", () => {
     await app.createWorker().start();
     const held = await world.hold(deleting(STATE), () => task.delay(undefined, { id: "w" }));
     await world.drive(other.tasks.remove("w"));
-    await world.drive(other.enqueue("job", undefined, { id: "w", in: "1h" }));
+    await world.drive(other.tasks.enqueue("job", undefined, { id: "w", in: "1h" }));
     await held.release();
     expect(await other.tasks.get("w")).toMatchObject({ state: "scheduled" });
   });
@@ -110,7 +110,7 @@ async function sleeping(world: World, { beat = false } = {}) {
   const worker = (await world.app([flow, child], { beat })).createWorker({ queues: ["default"] });
   const app = await world.app([], { beat: false });
   await worker.start();
-  await app.enqueue("flow", undefined, { id: "w" });
+  await app.tasks.enqueue("flow", undefined, { id: "w" });
   const untilAsleep = async () => {
     await world.until(async () => (await app.tasks.get("w"))?.state === "scheduled");
     return decodeState((await stateEntry(world)).value).asleep as AsleepRecord;

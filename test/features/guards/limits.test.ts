@@ -123,7 +123,7 @@ test("a task keeps to its limit while tasks with a higher number overtake its ta
   await using world = createWorld();
   const [app, other] = [await world.app(), await world.app()];
   for (const [id, running] of Object.entries({ a: 3, b: 3, c: 3, d: 3, e: 3, modest: 2 })) {
-    await world.drive(app.enqueue("job", null, { id, limit: { ...ONE, running } }));
+    await world.drive(app.tasks.enqueue("job", null, { id, limit: { ...ONE, running } }));
   }
   // Without stored settings, each task has the number with which it was enqueued.
   await world.drive(app.limits.remove("disk"));
@@ -287,8 +287,8 @@ describe("unique keys", () => {
   test("of two calls at once, the slower one joins the other", async () => {
     await using world = createWorld();
     const [app, other] = [await world.app(), await world.app()];
-    const held = await world.hold(putting(CLAIM), () => app.enqueue("post", null, PLAIN));
-    const first = await world.drive(other.enqueue("post", null, PLAIN));
+    const held = await world.hold(putting(CLAIM), () => app.tasks.enqueue("post", null, PLAIN));
+    const first = await world.drive(other.tasks.enqueue("post", null, PLAIN));
     expect((await held.release()).id).toBe(first.id);
   });
 
@@ -302,7 +302,7 @@ describe("unique keys", () => {
     const held = await world.hold(deleting(claimKey("throttle", "post", "k")), () =>
       app.schedules.trigger("daily"),
     );
-    const first = await world.drive(other.enqueue("post", undefined));
+    const first = await world.drive(other.tasks.enqueue("post", undefined));
     expect((await held.release()).id).toBe(first.id);
   });
 
@@ -321,7 +321,7 @@ describe("unique keys", () => {
       await world.until(async () => (await app.tasks.get(id))?.state !== "running");
     };
     const replace = (id: string, by = other) =>
-      by.enqueue("post", undefined, { id, in: "1h", ...REPLACE });
+      by.tasks.enqueue("post", undefined, { id, in: "1h", ...REPLACE });
     const stateOf = async (id: string) => (await app.tasks.get(id))?.state;
     await begin("a");
     await world.drive(replace("b"));
@@ -342,7 +342,7 @@ describe("unique keys", () => {
     await using world = createWorld();
     using t = await withoutClaim(world);
     const held = await world.hold(restoring, () =>
-      t.app.enqueue("post", undefined, { id: "c", ...REPLACE }),
+      t.app.tasks.enqueue("post", undefined, { id: "c", ...REPLACE }),
     );
     await t.begin("plain");
     await held.release();

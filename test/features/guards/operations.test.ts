@@ -118,7 +118,7 @@ test("a tick gets its run if the task that had its id was just removed", async (
   const { world, app } = bundle;
   const id = bundle.idAt("s", 10);
   await world.drive(app.schedules.create("s", { task: "mail", every: "10s" }));
-  await world.drive(app.enqueue("mail", undefined, { id }));
+  await world.drive(app.tasks.enqueue("mail", undefined, { id }));
   const withoutRun: PartMatcher = (part) =>
     writing(scheduleKey("s"))(part) && !writing("task/")(part);
   const held = await world.hold(withoutRun, () => bundle.tick({ store: world.store }));
@@ -136,7 +136,7 @@ test("a slow worker does not replace the definition of a later deploy", async ()
   await startMailer(world, { priority: 8 });
   await held.release();
   using warnings = noteEvents("etask:task:options-missing");
-  await world.drive((await world.app()).enqueue("mail"));
+  await world.drive((await world.app()).tasks.enqueue("mail"));
   expect(warnings.seen).toMatchObject([{ missing: { priority: 8 } }]);
 });
 
@@ -178,7 +178,7 @@ test("the late first write of a former poster does not repeat an alert", async (
   const posts: string[] = [];
   const alerts = { send: ({ text }: AlertPost) => void posts.push(text) };
   const [first, next] = [await world.app([], { alerts }), await world.app([], { alerts })];
-  await world.drive(first.enqueue("mail"));
+  await world.drive(first.tasks.enqueue("mail"));
   const ofPoster: PartMatcher = ({ writes }) => writes.some(({ key }) => key.endsWith("poster"));
   const held = await world.hold(ofPoster, () => void first.createBeat().start());
   await world.drive(first.close());

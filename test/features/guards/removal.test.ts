@@ -79,11 +79,11 @@ test("remove refuses a task that a worker has just taken", async () => {
 test("remove with ifRevision spares a new task that has just got the id", async () => {
   await using world = createWorld();
   const { app, other } = await open(world);
-  await world.drive(other.enqueue("mail", "old", { id: "t" }));
+  await world.drive(other.tasks.enqueue("mail", "old", { id: "t" }));
   const ifRevision = world.storage.revision;
   const held = await world.hold(deleting("task/t#"), () => app.tasks.remove("t", { ifRevision }));
   await world.drive(other.tasks.remove("t"));
-  await world.drive(other.enqueue("mail", "new", { id: "t" }));
+  await world.drive(other.tasks.enqueue("mail", "new", { id: "t" }));
   await expect(held.release()).rejects.toMatchObject({ code: "CHANGED_SINCE" });
   expect(await app.tasks.get("t")).toMatchObject({ input: "new" });
 });
@@ -186,7 +186,7 @@ test.each(["is free", "has a new task"])(
   async (id) => {
     await using world = createWorld();
     const { other } = await open(world);
-    await world.drive(other.enqueue("mail", undefined, { id: "t" }));
+    await world.drive(other.tasks.enqueue("mail", undefined, { id: "t" }));
     // A change that leaves no room for its record.
     const writes = Array.from({ length: PART_OPS_MAX }, (_, at) => del(`unused/${at}`));
     const decide = async () => ({ part: { guards: [], writes }, answer: undefined });
@@ -194,7 +194,8 @@ test.each(["is free", "has a new task"])(
       actOnTask(world.store, "t", { action: "edit", at: 0, by: "ann" }, decide),
     );
     await world.drive(other.tasks.remove("t"));
-    if (id === "has a new task") await world.drive(other.enqueue("mail", undefined, { id: "t" }));
+    if (id === "has a new task")
+      await world.drive(other.tasks.enqueue("mail", undefined, { id: "t" }));
     await held.release();
     expect((await world.store.range(prefixRange("action/"))).entries).toEqual([]);
   },
@@ -206,7 +207,7 @@ test("a slow cleanup leaves an alias that has since been given to another task",
   const { other } = await open(world);
   /** Writes what a request from SQL with the id `call` leaves if it joins the task `id`. */
   const join = async (id: string) => {
-    await world.drive(other.enqueue("mail", undefined, { id }));
+    await world.drive(other.tasks.enqueue("mail", undefined, { id }));
     const key = joinedKey("call");
     const writes = [put(key, encodeRecord({ id })), cleanupWrite(id, "joined.1", { keys: [key] })];
     await store.commit([{ guards: [], writes }]);
@@ -250,7 +251,8 @@ test.each([15, 20])("erase leaves all %i signals of a task that was just retried
 async function eraseThrottled(world: World) {
   const { app, other } = await open(world);
   const throttle = { key: "k", per: "1s" } as const;
-  const enqueue = (tags: string[]) => world.drive(other.enqueue("mail", 0, { throttle, tags }));
+  const enqueue = (tags: string[]) =>
+    world.drive(other.tasks.enqueue("mail", 0, { throttle, tags }));
   const { id } = await enqueue(["ann"]);
   await world.drive(other.tasks.cancel(id));
   const held = await world.hold(deleting(claimKey("throttle", "mail", "k")), () =>

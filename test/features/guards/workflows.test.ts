@@ -60,7 +60,7 @@ async function startDoomedWorker(world: World, tasks: readonly BaseTask[], optio
 }
 
 function endOf(world: World, app: App, id: string) {
-  return world.drive(app.handle(id).settle());
+  return world.drive(app.tasks.handle(id).settle());
 }
 
 /** Frees the id of a task, whatever its state. */
@@ -112,7 +112,7 @@ test.each([
   });
   const { app, replace } = await startDoomedWorker(world, [task]);
   const held = await world.hold(storing("t", `"state":"${state}"`), () =>
-    app.enqueue("task", null, { id: "t" }),
+    app.tasks.enqueue("task", null, { id: "t" }),
   );
   await replace();
   await endOf(world, app, "t");
@@ -124,7 +124,7 @@ test("the late progress of a lost worker does not replace that of the next attem
   await using world = createWorld();
   const { task, calls } = defineHeldTask("task");
   const { app, replace } = await startDoomedWorker(world, [task]);
-  await app.enqueue("task", null, { id: "t" });
+  await app.tasks.enqueue("task", null, { id: "t" });
   await world.until(() => calls.length === 1);
   const held = await world.hold(putting(taskKey("t", "progress")), () => calls[0]?.ctx.progress(9));
   await replace();
@@ -142,7 +142,7 @@ test("atMostOnce: a worker that is lost before its task begins does not run it t
   const task = defineTask({ name: "task", atMostOnce: true, run: () => ++calls });
   const { app, replace } = await startDoomedWorker(world, [task]);
   const held = await world.hold(storing("t", '"began"'), () =>
-    app.enqueue("task", null, { id: "t" }),
+    app.tasks.enqueue("task", null, { id: "t" }),
   );
   await replace();
   await endOf(world, app, "t");
@@ -156,14 +156,14 @@ test("atMostOnce: a late result is not shown at a new task with the same id", as
   const { task, calls } = defineHeldTask("task", { atMostOnce: true });
   await startWorker(world, [task]);
   const app = await world.app([task]);
-  await app.enqueue("task", null, { id: "t" });
+  await app.tasks.enqueue("task", null, { id: "t" });
   await world.until(() => calls.length === 1);
   await world.drive(app.tasks.cancel("t", { undo: false }));
   const held = await world.hold(putting(taskKey("t", "progress")), () =>
     calls[0]?.end.resolve("late"),
   );
   await world.drive(app.tasks.remove("t"));
-  await app.enqueue("task", null, { id: "t", in: "1h" });
+  await app.tasks.enqueue("task", null, { id: "t", in: "1h" });
   await held.release();
   expect((await app.tasks.get("t"))?.lateResult).toBeUndefined();
 });
@@ -184,7 +184,7 @@ test("a log that a lost worker sends ahead of its failure does not replace the n
   const app = await world.app([task], { payloadBytesMax: 1_048_576 });
   const isLogAlone: PartMatcher = (part) => putting("log/")(part) && !writing("task/")(part);
   const held = await world.hold(isLogAlone, () =>
-    app.enqueue("task", "x".repeat(1_048_000), { id: "t" }),
+    app.tasks.enqueue("task", "x".repeat(1_048_000), { id: "t" }),
   );
   await replace();
   await endOf(world, app, "t");
@@ -199,7 +199,7 @@ test("a worker that leaves a call at its agent does not revive the cancelled tas
   const { worker } = await fleet.startWorker([repair]);
   await fleet.startAgent("a", world.store);
   const app = await world.app([repair]);
-  await world.drive(app.enqueue("repair", null, { id: "t" }));
+  await world.drive(app.tasks.enqueue("repair", null, { id: "t" }));
   await fleet.begun(1);
   await world.clock.advance(100);
   const held = await world.hold(storing("t", '"running"'), () => worker.stop());
@@ -220,11 +220,11 @@ test("the late record of a lost worker gives no result to a new task with that i
   });
   const { app, replace } = await startDoomedWorker(world, [flow]);
   const held = await world.hold(putting(stepKey("w", "pay")), () =>
-    app.enqueue("flow", "old", { id: "w" }),
+    app.tasks.enqueue("flow", "old", { id: "w" }),
   );
   await discard(world, app, "w");
   await replace();
-  await app.enqueue("flow", "new", { id: "w" });
+  await app.tasks.enqueue("flow", "new", { id: "w" });
   await held.release();
   await app.tasks.signal("w", go, "on");
   await world.clock.advance("1s");
@@ -237,7 +237,9 @@ test("a workflow that is cancelled as it starts a map starts none of its tasks",
   const child = defineTask({ name: "child", run: (n: number) => ran.push(n) });
   const flow = defineTask({ name: "flow", run: (_: null, ctx) => ctx.map(child, [1, 2, 3]) });
   const { app, replace } = await startDoomedWorker(world, [flow, child]);
-  const held = await world.hold(putting("task/w/"), () => app.enqueue("flow", null, { id: "w" }));
+  const held = await world.hold(putting("task/w/"), () =>
+    app.tasks.enqueue("flow", null, { id: "w" }),
+  );
   await world.drive(app.tasks.cancel("w", { undo: false }));
   await replace();
   await world.clock.advance("3s");
@@ -259,7 +261,7 @@ test("a workflow that is cancelled during its retry does not run its failed chil
   const flow = defineTask({ name: "flow", run: (_: null, ctx) => ctx.run(child, undefined) });
   await startWorker(world, [flow, child]);
   const app = await world.app([flow, child]);
-  await app.enqueue("flow", null, { id: "w" });
+  await app.tasks.enqueue("flow", null, { id: "w" });
   await endOf(world, app, "w");
   const held = await world.hold(putting(taskKey("w/child", "state")), () => app.tasks.retry("w"));
   await world.drive(app.tasks.cancel("w", { undo: false }));
@@ -302,7 +304,9 @@ test("a lost worker that clears the half-stored inputs of a map spares the new o
   });
   const { app, kill } = await startDoomedWorker(world, tasks);
   const { start } = mapInputsRange("w", "child");
-  await (await world.hold(putting(start), () => app.enqueue("flow", "", { id: "w" }))).release();
+  await (
+    await world.hold(putting(start), () => app.tasks.enqueue("flow", "", { id: "w" }))
+  ).release();
   const second = await startDoomedWorker(world, tasks);
   const held = await world.hold(deleting(start), kill);
   await second.replace();
@@ -319,14 +323,14 @@ test("a lost worker that deletes a forgotten map spares a new task with that id"
   await using world = createWorld();
   const { tasks, gate, seen } = defineSlowMap((input) => [...input]);
   const { app, replace } = await startDoomedWorker(world, tasks);
-  await app.enqueue("flow", "!yz", { id: "w" });
+  await app.tasks.enqueue("flow", "!yz", { id: "w" });
   await endOf(world, app, "w");
   const held = await world.hold(deleting(mapInputsRange("w", "child").start), () =>
     app.tasks.retry("w", { input: "xyz" }),
   );
   await discard(world, app, "w");
   await replace();
-  await app.enqueue("flow", "abc", { id: "w" });
+  await app.tasks.enqueue("flow", "abc", { id: "w" });
   await world.until(() => seen.length === 1);
   await held.release();
   gate.resolve();
@@ -346,11 +350,11 @@ test("a lost worker that deletes a forgotten step makes no new task repeat it", 
   });
   const { app, replace } = await startDoomedWorker(world, [flow]);
   const held = await world.hold(deleting(stepKey("w", "pay")), () =>
-    app.enqueue("flow", "old", { id: "w" }),
+    app.tasks.enqueue("flow", "old", { id: "w" }),
   );
   await discard(world, app, "w");
   await replace();
-  await app.enqueue("flow", "new", { id: "w" });
+  await app.tasks.enqueue("flow", "new", { id: "w" });
   await world.clock.advance("1s");
   await held.release();
   await app.tasks.signal("w", go, "on");
@@ -371,7 +375,7 @@ async function startLoopWithChild(world: World) {
   });
   await startWorker(world, [flow, child], { drain: 0 });
   const app = await world.app([flow, child]);
-  return { app, start: () => app.enqueue("flow", 1, { id: "w" }) };
+  return { app, start: () => app.tasks.enqueue("flow", 1, { id: "w" }) };
 }
 
 test("a workflow that is cancelled as it forgets a child leaves that child whole", async () => {
@@ -402,7 +406,7 @@ test("a child that ends as its parent falls asleep wakes it", async () => {
   await startWorker(world, [flow, child], { queues: ["children"] });
   const app = await startWorker(world, [flow, child], { queues: ["default"], awake: "1s" });
   const held = await world.hold(storing("w/child", '"succeeded"'), () =>
-    app.enqueue("flow", null, { id: "w" }),
+    app.tasks.enqueue("flow", null, { id: "w" }),
   );
   await world.until(async () => (await app.tasks.get("w"))?.state === "scheduled");
   await held.release();
@@ -417,7 +421,7 @@ test("a parent that falls asleep as its child ends goes on", async () => {
   const app = await startWorker(world, [flow, child], { queues: ["children"] });
   await startWorker(world, [flow, child], { queues: ["default"], awake: "1s" });
   const held = await world.hold(storing("w", '"asleep"'), () =>
-    app.enqueue("flow", null, { id: "w" }),
+    app.tasks.enqueue("flow", null, { id: "w" }),
   );
   calls[0]?.end.resolve("done");
   await endOf(world, app, "w/child");
@@ -436,7 +440,7 @@ async function holdNextStep(world: World) {
   await startMortalWorker(world, [flow, add], { awake: 0 });
   const app = await world.app([flow, add]);
   const held = await world.hold(putting(taskKey("w/second", "spec")), () =>
-    app.enqueue("flow", null, { id: "w" }),
+    app.tasks.enqueue("flow", null, { id: "w" }),
   );
   return { app, held };
 }
@@ -444,7 +448,7 @@ async function holdNextStep(world: World) {
 test("a next step does not overwrite a task that has taken its id", async () => {
   await using world = createWorld();
   const { app, held } = await holdNextStep(world);
-  await app.enqueue("add", 41, { id: "w/second", queue: "elsewhere" });
+  await app.tasks.enqueue("add", 41, { id: "w/second", queue: "elsewhere" });
   await held.release();
   expect(await endOf(world, app, "w")).toMatchObject({
     error: { cause: { code: "STEP_MISUSED" } },
@@ -471,7 +475,7 @@ async function holdProgressOfMap(world: World) {
   const flow = defineTask({ name: "flow", run: (_: null, ctx) => ctx.map(child, [1, 2, 3, 4]) });
   for (const _ of [1, 2]) await startWorker(world, [flow, child], { concurrency: 1, drain: 0 });
   const app = await world.app([flow, child]);
-  await app.enqueue("flow", null, { id: "w" });
+  await app.tasks.enqueue("flow", null, { id: "w" });
   await world.until(() => calls.length === 2);
   await world.clock.advance(100);
   const held = await world.hold(putting(taskKey("w", "progress")), () => calls[0]?.end.resolve(1));
@@ -531,7 +535,7 @@ test("a late copy of the start of a wait does not lose the signal that it has go
   });
   const app = await startWorker(world, [flow], { awake: "1s" });
   const sendLateCopy = await copyOf(world, putting(stepKey("w", "go")), () =>
-    app.enqueue("flow", null, { id: "w" }),
+    app.tasks.enqueue("flow", null, { id: "w" }),
   );
   await app.tasks.signal("w", go, "yes");
   await world.until(() => hasSignal);
@@ -555,7 +559,7 @@ test("a discarded signal that two senders repeat at once is delivered once", asy
   const flow = defineTask({ name: "flow", run: allSignals });
   const [app, other] = [await world.app([flow]), await world.app([flow])];
   const send = ({ tasks }: App) => tasks.signal("w", go, "yes", { id: "event" });
-  await app.enqueue("flow", "wrong", { id: "w" });
+  await app.tasks.enqueue("flow", "wrong", { id: "w" });
   await send(app);
   await app.tasks.cancel("w");
   await app.tasks.retry("w", { input: "right" });
@@ -577,14 +581,14 @@ test("the late refusal of an ask does not replace the answer of a new task", asy
   });
   const { app, replace } = await startDoomedWorker(world, [flow]);
   const asking = { id: "event", timeout: "1s" } as const;
-  await app.enqueue("flow", false, { id: "w" });
+  await app.tasks.enqueue("flow", false, { id: "w" });
   const isRefusal: PartMatcher = (part) =>
     part.writes.length === 1 && putting(signalIdsRange("w").start)(part);
-  const ask = () => app.handle("w").ask(go, "hello", asking);
+  const ask = () => app.tasks.handle("w").ask(go, "hello", asking);
   const held = await world.hold(isRefusal, () => ask().catch(() => {}));
   await replace();
   await discard(world, app, "w");
-  await app.enqueue("flow", true, { id: "w" });
+  await app.tasks.enqueue("flow", true, { id: "w" });
   expect(await world.drive(ask())).toBe("welcome");
   await held.release();
   expect(await world.drive(ask())).toBe("welcome");
@@ -595,12 +599,12 @@ test("a signal of a removed task is delivered if a restore brings that task back
   const flow = defineTask({ name: "flow", run: allSignals });
   const { decorate, mark, back } = restorable(world);
   const app = await world.app([flow], { decorate });
-  await app.enqueue("flow", null, { id: "w" });
+  await app.tasks.enqueue("flow", null, { id: "w" });
   await app.tasks.signal("w", go, "yes");
   mark();
   await app.tasks.cancel("w");
   await app.tasks.remove("w");
-  await app.enqueue("flow", null, { id: "w" });
+  await app.tasks.enqueue("flow", null, { id: "w" });
   const worker = app.createWorker({ awake: 0 });
   const held = await world.hold(deleting(mailRange("w", "go").start), () => worker.start());
   await back({ outageMs: 1 });
@@ -615,7 +619,7 @@ test("a cancel that overtakes the failure of an attempt leaves it no retry", asy
   const { task, calls } = defineHeldTask("task", { retry: { attempts: 3 } });
   await startWorker(world, [task]);
   const app = await world.app([task]);
-  await app.enqueue("task", null, { id: "t" });
+  await app.tasks.enqueue("task", null, { id: "t" });
   await world.until(() => calls.length === 1);
   const held = await world.hold(storing("t", '"scheduled"'), () =>
     calls[0]?.end.reject(new Error("Not now.")),
@@ -630,7 +634,7 @@ test("of two cancels of a running task at once, the first one's reason stays", a
   const { task, calls } = defineHeldTask("task");
   const app = await startWorker(world, [task]);
   const other = await world.app([task]);
-  await app.enqueue("task", null, { id: "t" });
+  await app.tasks.enqueue("task", null, { id: "t" });
   await world.until(() => calls.length === 1);
   const held = await world.hold(putting(taskKey("t", "cancel")), () =>
     other.tasks.cancel("t", { reason: "second" }),
@@ -647,7 +651,7 @@ test("a worker that deletes a cancel that came too late spares that of the next 
   const { task, calls } = defineHeldTask("task");
   const first = await startDoomedWorker(world, [task]);
   const { app } = first;
-  await app.enqueue("task", null, { id: "t" });
+  await app.tasks.enqueue("task", null, { id: "t" });
   await world.until(() => calls.length === 1);
   const ending = await world.hold(storing("t", '"failed"'), () =>
     calls[0]?.end.reject(new FinalError("No.")),
@@ -677,7 +681,7 @@ test.each(["state", "cancel"] as const)(
     const flow = defineTask({ name: "flow", run: (_: null, ctx) => ctx.run(child, null) });
     const app = await startWorker(world, [flow, child], { awake: "10s" });
     const isRunning = async () => (await app.tasks.get("w/child"))?.state === "running";
-    await app.enqueue("flow", null, { id: "w" });
+    await app.tasks.enqueue("flow", null, { id: "w" });
     await world.until(isRunning);
     const { revision } = await world.drive(app.tasks.cancel("w"));
     await endOf(world, app, "w/child");
@@ -712,7 +716,7 @@ async function startFailedWorkflow(world: World) {
   });
   await startMortalWorker(world, [flow, child], { awake: 0 });
   const app = await world.app([flow, child]);
-  await app.enqueue("flow", null, { id: "w" });
+  await app.tasks.enqueue("flow", null, { id: "w" });
   await endOf(world, app, "w");
   const retry = async () => {
     await world.drive(app.tasks.retry("w"));
@@ -777,7 +781,7 @@ test("no undo: a second cancel stops an undo that was retried during the first",
   const flow = defineTask({ name: "flow", run: (_: null, ctx) => ctx.run(child, null) });
   await startMortalWorker(world, [flow, child], { awake: 0 });
   const [app, other] = [await world.app([flow, child]), await world.app()];
-  await app.enqueue("flow", null, { id: "w" });
+  await app.tasks.enqueue("flow", null, { id: "w" });
   await endOf(world, app, "w");
   await app.queues.pause("default");
   const held = await world.hold(deleting(noUndoKey("w")), () =>

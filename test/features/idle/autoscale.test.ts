@@ -65,7 +65,7 @@ test("autoscale: slots grow while tasks wait, up to the bound, and go when they 
     "5 to 8: tasks wait",
     "8 to 12: tasks wait",
   ]);
-  expect((await app.broker.workers())[0]).toMatchObject({
+  expect((await app.workers.list()).items[0]).toMatchObject({
     concurrency: 12,
     scale: { min: 2, max: 12 },
   });
@@ -75,7 +75,7 @@ test("autoscale: slots grow while tasks wait, up to the bound, and go when they 
     ...["12 to 9: not used", "9 to 6: not used", "6 to 4: not used"],
     ...["4 to 3: not used", "3 to 2: not used"],
   ]);
-  expect((await app.broker.workers())[0]?.concurrency).toBe(2);
+  expect((await app.workers.list()).items[0]?.concurrency).toBe(2);
 });
 
 test("autoscale: a host without room keeps it small, and one that fills up makes it smaller", async () => {
@@ -121,5 +121,5 @@ test("autoscale: a worker with a fixed concurrency keeps it", async () => {
   await using fixture = await setup({ concurrency: 3 });
   await fixture.world.clock.advance(60_000);
   expect([fixture.held.running(), resized.seen.length]).toEqual([3, 0]);
-  expect((await fixture.app.broker.workers())[0]?.scale).toBeUndefined();
+  expect((await fixture.app.workers.list()).items[0]?.scale).toBeUndefined();
 });

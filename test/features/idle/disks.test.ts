@@ -34,9 +34,9 @@ test("disks: idle tasks wait while others wait for disks, and everybody is told 
   const handle = await task.delay();
   await world.clock.advance(30_000);
   const why = "other processes wait for disk I/O 81 % of the time (limit 40 %)";
-  const [busy] = await app.broker.workers();
+  const [busy] = (await app.workers.list()).items;
   expect(busy?.room).toMatchObject({ idle: false, why: [why], diskWait: 0.81 });
-  const reasons = await app.broker.why(handle.id);
+  const reasons = await app.tasks.why(handle.id);
   expect(JSON.stringify(reasons)).toContain(`no worker has spare capacity: ${why}`);
   host.sample = CALM;
   expect(await world.drive(handle.result())).toBe("done");

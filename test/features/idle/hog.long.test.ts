@@ -19,7 +19,7 @@ const PROGRAM = new URL("./worker-program.ts", import.meta.url);
 
 async function runQuick(app: App, count: number): Promise<void> {
   for (let n = 0; n < count; n += 1) {
-    await (await app.enqueue("quick", n)).result({ timeout: HANG_MS });
+    await (await app.tasks.enqueue("quick", n)).result({ timeout: HANG_MS });
   }
 }
 
@@ -52,7 +52,7 @@ for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 
   }) => {
     await using fixture = await start(open, 0.9);
     const { app, worker, takenIdle } = fixture;
-    await app.enqueue("scrub", 3_600_000, { when: "idle", preempt: true, id: "given" });
+    await app.tasks.enqueue("scrub", 3_600_000, { when: "idle", preempt: true, id: "given" });
     if (!(await happensWhenCalm(worker.pid, worker.seen(TAKEN)))) {
       expect([fixture.hasRoom(), takenIdle()]).toEqual([false, []]);
       await annotate(ONLY_BUSY);
@@ -67,10 +67,10 @@ for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 
     await worker.seenThat(FINISHED, ({ id }) => id === "given");
     expect(worker.all(FINISHED).at(-1)).toMatchObject({ id: "given", state: "released" });
 
-    await app.enqueue("scrub", 0, { when: "idle", id: "later" });
+    await app.tasks.enqueue("scrub", 0, { when: "idle", id: "later" });
     await runQuick(app, 20);
     expect(takenIdle()).toEqual(["given"]);
-    const shown = async () => (await app.broker.workers())[0]?.room;
+    const shown = async () => (await app.workers.list()).items[0]?.room;
     const told = { idle: false, why: [expect.stringContaining("CPU")] };
     await expect.poll(shown).toMatchObject(told);
 
@@ -88,7 +88,7 @@ test("hog: idle work of one's own is none, so it ends although it wants a whole 
   const { open } = scenarioStores[0] as (typeof scenarioStores)[number];
   await using fixture = await start(open, 0.6);
   const { app, worker } = fixture;
-  const handle = await app.enqueue("grind", 6_000, { when: "idle", preempt: true });
+  const handle = await app.tasks.enqueue("grind", 6_000, { when: "idle", preempt: true });
   if (!(await happensWhenCalm(worker.pid, worker.seen(TAKEN)))) {
     expect([fixture.hasRoom(), fixture.takenIdle()]).toEqual([false, []]);
     await annotate(ONLY_BUSY);
@@ -103,7 +103,7 @@ test("autoscale: a worker grows while tasks wait, and shrinks when they have end
   const { open } = scenarioStores[0] as (typeof scenarioStores)[number];
   await using fixture = await start(open, 0.9, { min: 1, max: 4 });
   const { app, worker } = fixture;
-  for (let n = 0; n < 12; n += 1) await app.enqueue("scrub", 3_000);
+  for (let n = 0; n < 12; n += 1) await app.tasks.enqueue("scrub", 3_000);
   const resized = (to: number) => worker.seenThat(RESIZED, (event) => event.to === to);
   if (!(await happensWhenCalm(worker.pid, resized(4)))) {
     await annotate(ONLY_BUSY);
@@ -114,6 +114,6 @@ test("autoscale: a worker grows while tasks wait, and shrinks when they have end
   const grown = worker.all(RESIZED).findLastIndex(({ to }) => to === 4);
   const fewer = await worker.seenThat(RESIZED, isFewer, grown);
   expect(fewer).toMatchObject({ from: 4, to: 3 });
-  const shown = async () => (await app.broker.workers())[0];
+  const shown = async () => (await app.workers.list()).items[0];
   await expect.poll(shown).toMatchObject({ scale: { min: 1, max: 4 } });
 });

@@ -54,7 +54,7 @@ test("idle: what is neither always nor idle is refused, and so is preempt withou
   await using world = createWorld();
   const task = defineTask({ name: "t", run: () => {} });
   const app = await world.app([task]);
-  const enqueue = (options: object) => app.enqueue("t", undefined, options);
+  const enqueue = (options: object) => app.tasks.enqueue("t", undefined, options);
   await expect(enqueue({ when: "night" })).rejects.toEqual(refused("when must be one of"));
   await expect(enqueue({ when: "idle", preempt: 1 })).rejects.toEqual(refused("preempt must be"));
   await expect(enqueue({ preempt: true })).rejects.toEqual(refused('Set when: "idle"'));
@@ -99,12 +99,12 @@ test("idle: nothing is taken before the host was looked at, nor while the probe 
   expect(calls).toHaveLength(0);
   await world.clock.advance(60_000);
   expect(calls).toHaveLength(0);
-  const [busy] = await app.broker.workers();
+  const [busy] = (await app.workers.list()).items;
   expect(busy?.room).toMatchObject({ idle: false, why: ["the probe returned false"] });
   hasHeadroom = true;
   await world.until(() => calls.length === 3);
   await world.clock.advance(5_000);
-  const [free] = await app.broker.workers();
+  const [free] = (await app.workers.list()).items;
   expect(free?.room).toMatchObject({ idle: true, why: [], cpu: 0, memoryFree: 1 });
   for (const { end } of calls) end.resolve(1);
 });
@@ -255,8 +255,8 @@ test("idle: a queue's own limit leaves a place free, too, unless it has one alon
   await using world = createWorld();
   const held = defineHeldTask<number>("held");
   const app = await world.app([held.task]);
-  await app.queues.configure("two", { concurrency: 2 });
-  await app.queues.configure("one", { concurrency: 1 });
+  await app.queues.set("two", { concurrency: 2 });
+  await app.queues.set("one", { concurrency: 1 });
   await app.createWorker({ concurrency: 10, queues: ["one", "two"] }).start();
   await held.task.delayMany([1, 2, 3], { when: "idle", queue: "two" });
   await held.task.delayMany([1, 2, 3], { when: "idle", queue: "one" });
@@ -279,7 +279,7 @@ test("idle: a worker that takes none leaves them to one that does", async () => 
   await task.delay(2);
   await world.clock.advance(60_000);
   expect(calls.map(({ input }) => input)).toEqual([2]);
-  expect((await app.broker.workers())[0]?.room).toBeUndefined();
+  expect((await app.workers.list()).items[0]?.room).toBeUndefined();
   await app.createWorker().start();
   await world.until(() => calls.length === 2);
   expect(calls[1]?.ctx.id).toBe(handle.id);
@@ -330,7 +330,7 @@ test("idle: it stays so through delays, retries, snoozes and retries by hand", a
   expect(calls).toBe(2);
   await worker.stop();
   fail = false;
-  await app.broker.retry(handle.id);
+  await app.tasks.retry(handle.id);
   const { entries } = await world.store.range(readyRange("default"));
   expect(entries.map(({ key }) => parseReadyKey(key)?.idle)).toEqual([true]);
   await app.broker.update(handle.id, { priority: 9 });
@@ -359,7 +359,7 @@ test.each([
   await app.createWorker({ idle: { probe } }).start();
   await world.clock.advance(60_000);
   expect(calls).toHaveLength(0);
-  expect((await app.broker.workers())[0]?.room?.why).toEqual([expect.stringContaining(why)]);
+  expect((await app.workers.list()).items[0]?.room?.why).toEqual([expect.stringContaining(why)]);
   expect(failed.seen.map(({ loop }) => loop)).toEqual(["idle probe"]);
 });
 

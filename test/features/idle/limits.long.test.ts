@@ -20,10 +20,10 @@ for (const { name, open } of scenarioStores) {
     await using idle = await start("idle");
     await using other = await start("default");
     const scrub = { when: "idle", preempt: true, queue: "idle", limit: LIMIT } as const;
-    await app.enqueue("scrub", 3_600_000, { ...scrub, id: "scrubbed" });
+    await app.tasks.enqueue("scrub", 3_600_000, { ...scrub, id: "scrubbed" });
     await idle.seen(TAKEN);
     for (let round = 1; round <= 3; round += 1) {
-      const format = await app.enqueue("quick", round, { limit: LIMIT });
+      const format = await app.tasks.enqueue("quick", round, { limit: LIMIT });
       expect(await format.result({ timeout: HANG_MS })).toBe(round);
       await idle.seen(FINISHED, round);
       expect(idle.all(FINISHED).at(-1)).toMatchObject({ id: "scrubbed", state: "released" });

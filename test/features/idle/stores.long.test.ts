@@ -39,7 +39,7 @@ function defineScrub() {
 }
 
 async function workersOf(app: App) {
-  return (await app.broker.workers()).map(({ room }) => room);
+  return (await app.workers.list()).items.map(({ room }) => room);
 }
 
 for (const { name, open } of stores) {

@@ -12,7 +12,7 @@ test("isolation: an input that a runner refuses waits only while releases differ
   const old = app.createWorker({ release: "1" });
   await old.start();
   await app.createWorker({ release: "2" }).start();
-  const handle = await producer.enqueue(derived.name, { words: 7 });
+  const handle = await producer.tasks.enqueue(derived.name, { words: 7 });
   expect(await ends.wait()).toMatchObject([{ state: "snoozed" }]);
   await old.stop();
   await handle.settle();

@@ -34,7 +34,7 @@ test.each([
   [likeEtcd(), { codec }, 800_000, "."],
 ])("large: refusal %# advises only what can work", async (store, options, length, advice) => {
   await using app = await createApp({ store, logger: false, ...options });
-  const message = await messageOf(app.enqueue("any", "x".repeat(length)));
+  const message = await messageOf(app.tasks.enqueue("any", "x".repeat(length)));
   expect(message.split("pass a reference")[1]).toBe(advice);
 });
 

@@ -29,7 +29,7 @@ test("large: listing the latest tasks reads each of them only a few times", asyn
   const clock = { ...systemClock, now: () => now };
   await using app = await createApp({ store, clock, ...LARGE });
   const ids: string[] = [];
-  for (; ids.length < 24; now += 1_000) ids.unshift((await app.enqueue("big", text)).id);
+  for (; ids.length < 24; now += 1_000) ids.unshift((await app.tasks.enqueue("big", text)).id);
   const seen: string[] = [];
   let cursor: string | undefined;
   store.bytes = 0;

@@ -81,8 +81,8 @@ test("large: 8 MiB go through a transaction, to a worker with the default limit"
   await using producer = await createApp({ store, ...LARGE });
   await using tx = await begin(store);
   const handles = [
-    await producer.enqueue("measure", largest("a"), { tx }),
-    await producer.enqueue("measure", largest("b"), { tx, unique: { key: "b" } }),
+    await producer.tasks.enqueue("measure", largest("a"), { tx }),
+    await producer.tasks.enqueue("measure", largest("b"), { tx, unique: { key: "b" } }),
   ];
   await tx.query("COMMIT");
   for (const handle of handles) expect(await handle.result()).toBe(8 * MIB - 2);

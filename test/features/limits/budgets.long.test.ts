@@ -117,14 +117,14 @@ describe("budgets", () => {
     await (await world.app([call], { decorate })).createWorker().start();
     const app = await world.app([call]);
     await app.createWorker({ queues: ["other"] }).start();
-    await app.enqueue("call", { tokens: 60, real: 10 });
+    await app.tasks.enqueue("call", { tokens: 60, real: 10 });
     await world.clock.advance(10);
     // Another worker charges the budget before the refund is sent again.
-    await app.enqueue("call", { tokens: 80 }, { queue: "other" });
+    await app.tasks.enqueue("call", { tokens: 80 }, { queue: "other" });
     await world.clock.advance(10);
     expect(starts).toEqual([60, 80]);
     await world.clock.advance(5_000);
-    await app.enqueue("call", { tokens: 20 });
+    await app.tasks.enqueue("call", { tokens: 20 });
     await world.clock.advance(30_000);
     expect(starts).toEqual([60, 80]);
     expect((await app.limits.get("llm")).used).toBe(90);

@@ -369,7 +369,7 @@ test("limits: what is wanted goes with the worker that asked, or when nobody wai
   const handle = await format.task.delay("n1");
   await world.until(() => permitsIn(world).includes("permit//node/n1#0"));
   const wanted = await world.store.get("permit//node/n1#0");
-  const asker = (await app.broker.workers()).find(({ queues }) => queues.includes("default"));
+  const asker = (await app.workers.list()).items.find(({ queues }) => queues.includes("default"));
   expect(wanted?.lease).toBe((await world.store.get(`worker/${asker?.id}`))?.lease);
   // It was given back without its handler, which still counts.
   await world.clock.advance(10_000);

@@ -27,7 +27,8 @@ const QUEUE: Settings = {
 const SCHEDULE: Settings = {
   prefix: "schedule/",
   set: (app, input, options) => app.schedules.edit("daily", { input, ...options }),
-  get: (app) => app.schedules.get("daily").then((it) => ({ ...it, value: it.input })),
+  get: (app) =>
+    app.schedules.get("daily").then((it) => ({ revision: it?.revision ?? 0, value: it?.input })),
 };
 
 /** Two operators. The first loses the answer to its next write below `prefix`. */

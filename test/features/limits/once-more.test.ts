@@ -66,7 +66,7 @@ test("unique: what has failed is not put over what was called for later", async 
   const refused = { code: "TASK_NOT_UNIQUE", holder: running.id };
   await expect(world.drive(failed.retry())).rejects.toMatchObject(refused);
   const waiting = await world.drive(index.delay("newest"));
-  expect(await world.drive(app.broker.retryMany({}))).toMatchObject({ retried: 0, skipped: 1 });
+  expect(await world.drive(app.tasks.retryMany({}))).toMatchObject({ retried: 0, skipped: 1 });
   await world.drive(waiting.result());
   expect(ran).toEqual(["new", "newest"]);
   await world.drive(failed.retry());

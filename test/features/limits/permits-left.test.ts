@@ -68,12 +68,12 @@ test.each([
     const task = deafTask(world, order, cause === "timeout" ? 2_000 : 600_000);
     const { kill } = await startMortalWorker(world, [task]);
     const app = await world.app([task]);
-    const first = await app.enqueue("deaf", 600_000, { id: "first" });
+    const first = await app.tasks.enqueue("deaf", 600_000, { id: "first" });
     await world.until(() => order.length === 1);
     if (cause === "cancel") await world.drive(first.cancel());
     expect(await world.drive(first.settle())).toMatchObject({ state });
     await app.createWorker().start();
-    await app.enqueue("deaf", 0, { id: "second" });
+    await app.tasks.enqueue("deaf", 0, { id: "second" });
     await world.clock.advance(2_000);
     expect(order).toEqual(["first"]);
     await kill();

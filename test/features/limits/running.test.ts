@@ -147,8 +147,8 @@ test.each([
     cutOff.store.away = true;
     const app = await world.app([task]);
     await world.drive(app.createWorker().start());
-    await world.drive(app.enqueue("slow", "second"));
-    if (cancel) await world.drive(app.broker.cancel(id, cancel));
+    await world.drive(app.tasks.enqueue("slow", "second"));
+    if (cancel) await world.drive(app.tasks.cancel(id, cancel));
     await world.clock.advance(20_000);
     const end = await app.tasks.get(id);
     cutOff.store.away = false;

@@ -40,7 +40,7 @@ async function forgetfulApp(world: World, limit: LimitsOption<void>, ids: string
   await world.drive(other.createWorker({ queues: ["elsewhere"] }).start());
   for (const id of ids) await world.drive(task.delay(undefined, { id }));
   const cancel = async () => {
-    for (const id of ids) await other.broker.cancel(id, { grace: 0 });
+    for (const id of ids) await other.tasks.cancel(id, { grace: 0 });
     await world.clock.sleep(FORCE_MS + 2_000);
   };
   const decorate = (store: Store) => createResolvingStore(new ForgetfulStore(store, cancel), world);

@@ -168,10 +168,9 @@ test("classes: a class itself, or one without run, is refused with advice", asyn
   expect(() => defineTask({ name: "t", run() {}, onFailure() {} } as never)).toThrow("onFailed.");
 });
 
-test("classes: runHandler warns of a definition that createApp refuses", async () => {
-  using mistakes = noteMistakes();
-  expect(await runHandler(Object.assign(new Job(), { retry: 3 }) as never)).toBe(1);
-  expect(mistakes.seen).toMatchObject([{ warning: expect.stringContaining("attempts: 3") }]);
+test("classes: runHandler refuses a definition that createApp refuses", async () => {
+  const invalid = Object.assign(new Job(), { retry: 3 }) as never;
+  await expect(runHandler(invalid)).rejects.toThrow("attempts: 3");
 });
 
 test("classes: a later option is no field, and leaves a member of its name alone", () => {

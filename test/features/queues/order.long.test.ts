@@ -133,7 +133,7 @@ test("worker: kinds that it does not know are left alone and said once each", as
   const quick = defineQuickTask("quick");
   const app = await world.app([quick]);
   using unknown = noteEvents("etask:task:kind-unknown");
-  const strange = await app.enqueue("strange", 1, { priority: 9 });
+  const strange = await app.tasks.enqueue("strange", 1, { priority: 9 });
   const worker = app.createWorker();
   await worker.start();
   const known = await quick.delay({ n: 1 });
@@ -149,17 +149,17 @@ test("worker: what it knows is found behind 1,000 tasks that nobody knows, befor
   const producer = await world.app();
   const strangers = async (count: number) => {
     const all = Array.from({ length: count }, (_, n) =>
-      producer.enqueue("strange", n, { priority: 9 }),
+      producer.tasks.enqueue("strange", n, { priority: 9 }),
     );
     await Promise.all(all);
   };
   await strangers(1_000);
-  const early = await producer.enqueue("quick", { n: 1 });
+  const early = await producer.tasks.enqueue("quick", { n: 1 });
   const app = await world.app([quick]);
   await app.createWorker().start();
   expect(await world.drive(early.result({ timeout: "5s" }))).toBe(1);
   await strangers(1_000);
-  const late = await producer.enqueue("quick", { n: 2 });
+  const late = await producer.tasks.enqueue("quick", { n: 2 });
   expect(await world.drive(late.result({ timeout: "5s" }))).toBe(2);
 });
 
@@ -167,8 +167,8 @@ test("worker: two that know different kinds of one queue both find their own in 
   await using world = createWorld();
   const [disk, mail] = [defineHeldTask<number>("disk"), defineQuickTask("mail")];
   const producer = await world.app();
-  const disks = Array.from({ length: 400 }, (_, n) => producer.enqueue("disk", n));
-  const mails = Array.from({ length: 100 }, (_, n) => producer.enqueue("mail", { n }));
+  const disks = Array.from({ length: 400 }, (_, n) => producer.tasks.enqueue("disk", n));
+  const mails = Array.from({ length: 100 }, (_, n) => producer.tasks.enqueue("mail", { n }));
   const handles = (await Promise.all([...disks, ...mails])).slice(400);
   // The one that knows disks is busy for good: it takes nothing that would clear the way.
   await (await world.app([disk.task])).createWorker({ concurrency: 1 }).start();
@@ -197,7 +197,7 @@ test("worker: eight of one kind share a backlog about evenly", async () => {
   for (const app of apps) await app.createWorker({ concurrency: 5 }).start();
   await world.clock.settle();
   const inputs = Array.from({ length: 400 }, (_, n) => n);
-  const handles = await Promise.all(inputs.map((n) => apps[0]?.enqueue("t", n)));
+  const handles = await Promise.all(inputs.map((n) => apps[0]?.tasks.enqueue("t", n)));
   await world.drive(Promise.all(handles.map((handle) => handle?.result())));
   expect([...counts.values()].reduce((sum, count) => sum + count, 0)).toBe(400);
   expect(counts.size).toBe(8);
@@ -213,7 +213,7 @@ test("worker: an idle one takes from the shards of one that is full", async () =
   await world.clock.settle();
   const producer = await world.app();
   const inputs = Array.from({ length: 200 }, (_, n) => n);
-  const handles = await Promise.all(inputs.map((n) => producer.enqueue("t", n)));
+  const handles = await Promise.all(inputs.map((n) => producer.tasks.enqueue("t", n)));
   await world.until(async () => {
     const { tasks } = await producer.backend.list({ state: "succeeded", limit: 1_000 });
     return tasks.length === 198;
@@ -236,7 +236,9 @@ test("worker: an idle one helps one that is slow, although that goes on taking",
   await clock.settle();
   const startedAt = clock.monotonic();
   const producer = await world.app();
-  const handles = await Promise.all(Array.from({ length: 400 }, () => producer.enqueue("t", null)));
+  const handles = await Promise.all(
+    Array.from({ length: 400 }, () => producer.tasks.enqueue("t", null)),
+  );
   await world.drive(Promise.all(handles.map((handle) => handle.result())));
   // Half of them are the slow one's, and would take it 6 s.
   expect(clock.monotonic() - startedAt).toBeLessThan(3_000);
@@ -248,9 +250,11 @@ test("worker: tasks that may end a worker start alone, also from the shards of o
   const helper = defineHeldTask<number>("t");
   await (await world.app([full.task])).createWorker({ concurrency: 1 }).start();
   const producer = await world.app();
-  await producer.enqueue("t", 0);
+  await producer.tasks.enqueue("t", 0);
   await world.until(() => full.calls.length === 1);
-  const handles = await Promise.all(Array.from({ length: 24 }, () => producer.enqueue("t", 1)));
+  const handles = await Promise.all(
+    Array.from({ length: 24 }, () => producer.tasks.enqueue("t", 1)),
+  );
   for (const { id } of handles) {
     const stored = (await readTask(world.store, id)) as StoredTask;
     const state = { ...currentState(stored.spec, stored.state), lost: 2 };
@@ -275,9 +279,11 @@ test("worker: a search passes what stands at the head of a shard and is known to
   await (await world.app([quick])).createWorker({ concurrency: 1 }).start();
   const producer = await world.app();
   await Promise.all(
-    Array.from({ length: 1_200 }, (_, n) => producer.enqueue("strange", n, { priority: 9 })),
+    Array.from({ length: 1_200 }, (_, n) => producer.tasks.enqueue("strange", n, { priority: 9 })),
   );
-  const handles = await Promise.all(Array.from({ length: 40 }, (_, n) => producer.enqueue("t", n)));
+  const handles = await Promise.all(
+    Array.from({ length: 40 }, (_, n) => producer.tasks.enqueue("t", n)),
+  );
   await world.until(async () => {
     return (await producer.backend.list({ state: "succeeded" })).tasks.length === 39;
   });
@@ -335,7 +341,7 @@ test("worker: one that was busy for long takes the most urgent tasks first", asy
   });
   const producer = await world.app();
   const enqueue = async (id: string, priority = 4) => {
-    await producer.enqueue("t", id.replace(/\d+$/, ""), { id, priority });
+    await producer.tasks.enqueue("t", id.replace(/\d+$/, ""), { id, priority });
     await world.clock.settle();
   };
   await (await world.app([full.task])).createWorker({ concurrency: 1 }).start();

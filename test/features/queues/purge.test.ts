@@ -13,12 +13,12 @@ test("purge: removes what waits, leaves what runs, and what is delayed unless it
   await app.createWorker({ concurrency: 1, queues: ["q"] }).start();
   await held.task.delay(undefined, { queue: "q" });
   await world.until(() => held.running() === 1);
-  for (let n = 0; n < 450; n += 1) await app.enqueue("held", n, { queue: "q" });
-  for (let n = 0; n < 5; n += 1) await app.enqueue("held", n, { queue: "q", in: "1h" });
-  const moved = await app.enqueue("held", 1, { queue: "other", in: "1h" });
+  for (let n = 0; n < 450; n += 1) await app.tasks.enqueue("held", n, { queue: "q" });
+  for (let n = 0; n < 5; n += 1) await app.tasks.enqueue("held", n, { queue: "q", in: "1h" });
+  const moved = await app.tasks.enqueue("held", 1, { queue: "other", in: "1h" });
   await app.broker.update(moved.id, { queue: "q" });
-  await app.enqueue("held", 1, { queue: "q-2" });
-  await app.enqueue("held", 1, { queue: "q-2", in: "1h" });
+  await app.tasks.enqueue("held", 1, { queue: "q-2" });
+  await app.tasks.enqueue("held", 1, { queue: "q-2", in: "1h" });
   expect(await app.queues.purge("q", { confirm: "q" })).toBe(450);
   expect(await app.queues.purge("q", { confirm: "q", includeScheduled: true })).toBe(6);
   expect((await app.queues.get("q")).running).toBe(1);
@@ -47,15 +47,15 @@ test("purge: what becomes due meanwhile goes, too; what is enqueued meanwhile st
     },
   });
   const producer = await world.app();
-  for (let n = 0; n < 450; n += 1) await producer.enqueue("any", n, { queue: "q", in: "1m" });
-  await producer.enqueue("any", 0, { queue: "q" });
+  for (let n = 0; n < 450; n += 1) await producer.tasks.enqueue("any", n, { queue: "q", in: "1m" });
+  await producer.tasks.enqueue("any", 0, { queue: "q" });
   const beat = producer.createBeat();
   beat.start();
   await world.clock.advance(30_000);
   const purge = app.queues.purge("q", { confirm: "q", includeScheduled: true });
   await world.clock.settle();
-  await producer.enqueue("any", 0, { queue: "q", id: "late" });
-  await producer.enqueue("any", 0, { queue: "q", in: "1h", id: "late-and-delayed" });
+  await producer.tasks.enqueue("any", 0, { queue: "q", id: "late" });
+  await producer.tasks.enqueue("any", 0, { queue: "q", in: "1h", id: "late-and-delayed" });
   await world.until(async () => (await producer.queues.get("q")).waiting === 452);
   held.resolve();
   expect(await world.drive(purge)).toBe(451);
@@ -95,9 +95,13 @@ test("purge: takes along all that belongs to a task, however it waits", async ()
   const options = { queue: "q", expiresIn: "2h", totalTimeout: "3h" } as const;
   const large = "x".repeat(10_000);
   for (const input of [1, large]) {
-    await app.enqueue("any", input, { ...options, unique: `waits-${input === 1}` });
-    await app.enqueue("any", input, { ...options, in: "1h", unique: `delayed-${input === 1}` });
-    const { id } = await app.enqueue("any", input, options);
+    await app.tasks.enqueue("any", input, { ...options, unique: `waits-${input === 1}` });
+    await app.tasks.enqueue("any", input, {
+      ...options,
+      in: "1h",
+      unique: `delayed-${input === 1}`,
+    });
+    const { id } = await app.tasks.enqueue("any", input, options);
     await app.broker.update(id, { priority: 9 });
   }
   expect(await app.queues.purge("q", { confirm: "q", includeScheduled: true })).toBe(6);
@@ -108,7 +112,7 @@ test("purge: takes along all that belongs to a task, however it waits", async ()
 test("purge: without the queue's name once more removes nothing", async () => {
   await using world = createWorld();
   const app = await world.app();
-  await app.enqueue("quick", 1, { queue: "q" });
+  await app.tasks.enqueue("quick", 1, { queue: "q" });
   const { revision } = world.storage;
   const refused = { code: "INVALID_OPTIONS" };
   for (const options of [

@@ -47,7 +47,7 @@ test("pause: holds for a worker that has not heard of it; what it tried is taken
     store.late = undefined;
     await producer.queues.resume("default");
     const began = world.clock.now();
-    const results = handles.map(({ id }) => producer.handle(id).result());
+    const results = handles.map(({ id }) => producer.tasks.handle(id).result());
     await world.drive(Promise.all(results));
     expect(world.clock.now() - began).toBeLessThan(100);
   }
@@ -100,7 +100,7 @@ test("pause: other queues go on, and so does what runs", async () => {
 test("pause: a consumer that takes by hand gets nothing either", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const { id } = await app.enqueue("quick");
+  const { id } = await app.tasks.enqueue("quick");
   await app.queues.pause("default");
   expect(await app.broker.dequeue(id)).toBeUndefined();
   await app.queues.resume("default");
@@ -163,8 +163,8 @@ test("drain: waits until nothing of the queue runs, and leaves it paused", async
 test("configure: lays settings over what is there, null takes one back", async () => {
   await using world = createWorld();
   const app = await world.app();
-  await app.queues.configure("q", { retry: { attempts: 3 }, keep: { count: 10, bytes: 1_000 } });
-  await app.queues.configure("q", { concurrency: 2, keep: { bytes: null }, timeout: "5s" });
+  await app.queues.set("q", { retry: { attempts: 3 }, keep: { count: 10, bytes: 1_000 } });
+  await app.queues.set("q", { concurrency: 2, keep: { bytes: null }, timeout: "5s" });
   expect((await app.queues.get("q")).settings).toMatchObject({
     retry: { attempts: 3, backoff: "exponential" },
     keep: { count: 10 },
@@ -172,7 +172,7 @@ test("configure: lays settings over what is there, null takes one back", async (
     timeout: { softMs: 5_000, hardMs: 15_000 },
   });
   const nothing = { retry: null, keep: { count: null }, concurrency: null, timeout: null };
-  await app.queues.configure("q", nothing);
+  await app.queues.set("q", nothing);
   expect((await app.queues.get("q")).settings).toEqual({});
   expect(await app.queues.list()).toEqual([]);
 });
@@ -194,7 +194,7 @@ test("configure: what is not allowed is refused, and the store is unchanged", as
     { colour: "red" },
   ];
   for (const options of wrong) {
-    const change = app.queues.configure("q", options);
+    const change = app.queues.set("q", options);
     await expect(change, JSON.stringify(options)).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
     });
@@ -212,17 +212,17 @@ test("configure: a worker learns of it within milliseconds, without a restart", 
   const held = defineHeldTask("held");
   const app = await world.app([held.task]);
   await app.createWorker({ concurrency: 10 }).start();
-  await app.queues.configure("default", { concurrency: 2 });
+  await app.queues.set("default", { concurrency: 2 });
   await held.task.delayMany(Array.from({ length: 10 }, () => undefined));
   await world.clock.advance(1_000);
   expect(held.running()).toBe(2);
   held.calls[0]?.end.resolve("done");
   await world.clock.advance(100);
   expect(held.running()).toBe(2);
-  await app.queues.configure("default", { concurrency: 5 });
+  await app.queues.set("default", { concurrency: 5 });
   await world.clock.advance(10);
   expect(held.running()).toBe(5);
-  await app.queues.configure("default", { concurrency: null });
+  await app.queues.set("default", { concurrency: null });
   await world.clock.advance(10);
   expect(held.running()).toBe(9);
   expect(held.runningMax()).toBe(9);
@@ -233,7 +233,7 @@ test("concurrency: a queue at its limit does not hold up another, nor one behind
   await using world = createWorld();
   const held = defineHeldTask("held");
   const app = await world.app([held.task]);
-  await app.queues.configure("slow", { concurrency: 1 });
+  await app.queues.set("slow", { concurrency: 1 });
   await app.createWorker({ concurrency: 4, queues: ["slow", "fast"] }).start();
   for (let n = 0; n < 5; n += 1) await held.task.delay(undefined, { queue: "slow", priority: 9 });
   for (let n = 0; n < 5; n += 1) await held.task.delay(undefined, { queue: "fast", priority: 1 });
@@ -266,10 +266,10 @@ test("order: strict starts tasks in order, whatever the number of workers; so it
     await (await world.app([make()])).createWorker({ concurrency: 2 }).start();
   }
   await world.clock.advance(1_000);
-  await producer.queues.configure("default", { order: "strict" });
+  await producer.queues.set("default", { order: "strict" });
   await world.clock.advance(10);
   const handles = await task.delayMany(inputs(300));
-  await world.drive(Promise.all(handles.map(({ id }) => producer.handle(id).result())));
+  await world.drive(Promise.all(handles.map(({ id }) => producer.tasks.handle(id).result())));
   const takes = takesIn(world);
   expect(takes.flatMap(({ ids }) => ids)).toEqual(handles.map(({ id }) => id));
   expect(new Set(takes.map(({ worker }) => worker)).size).toBe(3);
@@ -285,7 +285,7 @@ test("order: in a strict queue no worker takes tasks for which it has no place y
   const make = () => defineStep(world, started, (n) => (n < quick ? 0 : 50));
   const task = make();
   const producer = await world.app([task]);
-  await producer.queues.configure("default", { order: "strict" });
+  await producer.queues.set("default", { order: "strict" });
   const workers = 2;
   for (let index = 0; index < workers; index += 1) {
     const app = await world.app([make()], {
@@ -301,7 +301,7 @@ test("order: in a strict queue no worker takes tasks for which it has no place y
     await world.drive(app.createWorker({ concurrency: 1 }).start());
   }
   const handles = await task.delayMany(inputs(quick + 30));
-  await world.drive(Promise.all(handles.map(({ id }) => producer.handle(id).result())));
+  await world.drive(Promise.all(handles.map(({ id }) => producer.tasks.handle(id).result())));
   const late = started.filter((n, index) => started.slice(0, index).some((m) => m >= n + workers));
   expect(late).toEqual([]);
 });
@@ -327,13 +327,13 @@ test("a kind that no worker knows waits, visible, until one comes that does", as
   using unknown = noteEvents("etask:task:kind-unknown");
   const app = await world.app([defineQuickTask("known")]);
   await app.createWorker().start();
-  const { id } = await app.enqueue("new-kind", { n: 7 });
+  const { id } = await app.tasks.enqueue("new-kind", { n: 7 });
   await world.until(() => unknown.seen.length > 0);
   await world.clock.advance(60_000);
   expect(await app.backend.get(id)).toMatchObject({ state: "pending", attempt: 0 });
   expect((await app.queues.get("default")).waiting).toBe(1);
   await (await world.app([defineQuickTask("new-kind")])).createWorker().start();
-  expect(await world.drive(app.handle(id).result())).toBe(7);
+  expect(await world.drive(app.tasks.handle(id).result())).toBe(7);
 });
 
 test("settings: a damaged record is reported, holds up nothing, and is mended by the next change", async () => {

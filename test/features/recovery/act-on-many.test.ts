@@ -38,7 +38,7 @@ test("many: a dry run says which, then all that fit are cancelled, also those th
 test("many: what was interrupted goes on behind its cursor", async () => {
   await using world = createWorld();
   const app = await world.app();
-  for (let n = 0; n < 9; n += 1) await app.enqueue("t", n, { id: `t${n}`, in: "1h" });
+  for (let n = 0; n < 9; n += 1) await app.tasks.enqueue("t", n, { id: `t${n}`, in: "1h" });
   const first = await app.tasks.editMany({ name: "t" }, { in: 0, priority: 9 }, { limit: 4 });
   expect(first).toEqual({ done: 4, skipped: 0, ids: ["t0", "t1", "t2", "t3"], cursor: "t3" });
   const { cursor = "" } = first;
@@ -102,7 +102,7 @@ test("many: what changes meanwhile is looked at again, and left alone if it fits
   await using world = createWorld();
   const { app, store } = await slowApp(world);
   const other = await world.app([], { beat: false });
-  await other.enqueue("t", 1, { id: "t" });
+  await other.tasks.enqueue("t", 1, { id: "t" });
   store.before = () => other.tasks.edit("t", { input: 2 });
   expect(await app.tasks.editMany({ name: "t" }, { priority: 1 })).toMatchObject({ done: 1 });
   expect(await app.tasks.get("t")).toMatchObject({ input: 2, priority: 1 });
@@ -114,7 +114,7 @@ test("many: what changes meanwhile is looked at again, and left alone if it fits
 test("many: a forgotten filter does not mean all tasks", async () => {
   await using world = createWorld();
   const app = await world.app();
-  await app.enqueue("t", 1);
+  await app.tasks.enqueue("t", 1);
   for (const filter of [{}, { queue: undefined }] as object[]) {
     await expect(app.tasks.cancelMany(filter)).rejects.toThrow('prefix: "" to select all');
     await expect(app.tasks.removeMany(filter)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
@@ -129,7 +129,7 @@ test("many: times are meant as of the beginning, however long it takes", {
   await using world = createWorld();
   const { app, store } = await slowApp(world);
   const ids = Array.from({ length: 1_100 }, (_, n) => `t${n}`);
-  await Promise.all(ids.map((id) => app.enqueue("t", 1, { id })));
+  await Promise.all(ids.map((id) => app.tasks.enqueue("t", 1, { id })));
   store.before = () => world.clock.advance(60_000);
   const report = await app.tasks.cancelMany({ name: "t", since: "10s" });
   expect(report).toMatchObject({ done: 1_100, skipped: 0, cursor: undefined });
@@ -139,8 +139,8 @@ test("many: one that cannot take the change is passed over, and a wrong change i
   await using world = createWorld();
   const app = await world.app();
   const long = `x${"y".repeat(180)}`;
-  for (const id of ["a", "b", long]) await app.enqueue("t", 1, { id });
-  await app.enqueue("t", 1, { id: "c", expiresIn: "1h" });
+  for (const id of ["a", "b", long]) await app.tasks.enqueue("t", 1, { id });
+  await app.tasks.enqueue("t", 1, { id: "c", expiresIn: "1h" });
   const filter = { name: "t" };
   expect(await app.tasks.editMany(filter, { in: "2h" })).toMatchObject({ done: 3, skipped: 1 });
   await expect(
@@ -159,15 +159,15 @@ test("many: what came from a host whose clock is ahead fits, and what comes late
   const app = await world.app();
   const other = await world.app([], { clock: ahead });
   for (let n = 0; n < 3; n += 1) {
-    await app.enqueue("t", n, { id: `here-${n}` });
-    await other.enqueue("t", n, { id: `there-${n}` });
+    await app.tasks.enqueue("t", n, { id: `here-${n}` });
+    await other.tasks.enqueue("t", n, { id: `there-${n}` });
   }
   const ids = ["here-0", "here-1", "here-2", "there-0", "there-1", "there-2"];
   expect((await app.tasks.editMany({ name: "t" }, { priority: 1 })).ids).toEqual(ids);
   const input = { name: "t", state: "pending" } as const;
   // Another input writes the spec anew, and the task is as old as before.
   await app.tasks.edit("there-2", { input: "other" });
-  const late = { onProgress: () => void app.enqueue("t", 9, { id: "z-late" }) };
+  const late = { onProgress: () => void app.tasks.enqueue("t", 9, { id: "z-late" }) };
   expect((await app.tasks.cancelMany(input, late)).ids).toEqual(ids);
   await expect.poll(async () => (await app.tasks.get("z-late"))?.state).toBe("pending");
   expect((await app.tasks.retryMany({ state: "cancelled" })).ids).toEqual(ids);

@@ -61,7 +61,7 @@ test("cautions: a success has one, and a task that never began has none", async 
   const { app, planOf } = await started(world, [payout]);
   await payout.delay(0, { id: "paid" });
   await (await payout.delay(1, { id: "cancelled", in: "1h" })).cancel();
-  await (await world.app([])).enqueue("payout", "much", { id: "invalid" });
+  await (await world.app([])).tasks.enqueue("payout", "much", { id: "invalid" });
   expect((await planOf("paid")).cautions).toEqual([expect.stringContaining("has succeeded")]);
   expect(await planOf("cancelled")).not.toHaveProperty("cautions");
   expect(await planOf("invalid")).not.toHaveProperty("cautions");

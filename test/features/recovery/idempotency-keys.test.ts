@@ -241,7 +241,7 @@ test.each([10, 100_000])("keys: a new key of the codec changes none (%i bytes)",
   await world.drive(worker.stop());
   const after = await world.app([failing(keys)], withKeys(KEY_B, KEY_A));
   await after.createWorker().start();
-  await world.drive((await after.handle(handle.id).retry()).settle());
+  await world.drive((await after.tasks.handle(handle.id).retry()).settle());
   expect(pattern(keys)).toBe("aaaa");
 });
 

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { Backend } from "../../../src/app/model.ts";
 import type { RetryManyOptions } from "../../../src/broker/retry/retry-many.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -51,7 +50,7 @@ test("dead letters: are listed by queue, reason, error, name and prefix, without
   await using world = createWorld();
   const { app, ids } = await withFailures(world, MIXED);
   const idsOf = async (filter: object) =>
-    (await app.broker.deadLetters(filter)).letters.map(({ id }) => id);
+    (await app.tasks.failed(filter)).items.map(({ id }) => id);
   expect(await idsOf({})).toEqual([ids[0], ids[2], ids[1], ids[3]]);
   expect(await idsOf({ queue: "mail" })).toEqual([ids[1], ids[3]]);
   expect(await idsOf({ error: "TypeError" })).toEqual([ids[1]]);
@@ -60,7 +59,7 @@ test("dead letters: are listed by queue, reason, error, name and prefix, without
   expect(await idsOf({ prefix: "n2/" })).toEqual([ids[2]]);
   expect(await idsOf({ name: "other" })).toEqual([]);
   expect(await idsOf({ reason: "worker-lost" })).toEqual([]);
-  const [first] = (await app.broker.deadLetters({ reason: "error", limit: 1 })).letters;
+  const [first] = (await app.tasks.failed({ reason: "error", limit: 1 })).items;
   expect(first).toEqual({
     id: ids[0],
     name: "fragile",
@@ -83,12 +82,12 @@ test("dead letters: what failed in a span of time is found, and retried alone", 
     await world.clock.leap(600_000);
   }
   const span = { since: "25m", until: "15m" } as const;
-  const { letters } = await app.broker.deadLetters(span);
+  const { items: letters } = await app.tasks.failed(span);
   expect(letters.map(({ id }) => id)).toEqual(["f1"]);
-  expect(await app.broker.retryMany({ ...span, dryRun: true })).toMatchObject({ ids: ["f1"] });
+  expect(await app.tasks.retryMany({ ...span, dryRun: true })).toMatchObject({ ids: ["f1"] });
   const wrong = { since: "5m", until: "1h" } as const;
-  await expect(app.broker.deadLetters(wrong)).rejects.toThrow("since must not be later than until");
-  await expect(app.broker.retryMany({ since: "soon" } as never)).rejects.toThrow(
+  await expect(app.tasks.failed(wrong)).rejects.toThrow("since must not be later than until");
+  await expect(app.tasks.retryMany({ since: "soon" } as never)).rejects.toThrow(
     "since must be a duration",
   );
 });
@@ -99,12 +98,12 @@ test("dead letters: pages join without gap", async () => {
   const seen: string[] = [];
   let cursor: string | undefined;
   do {
-    const page = await app.broker.deadLetters({ limit: 1, ...(cursor && { cursor }) });
-    seen.push(...page.letters.map(({ id }) => id));
+    const page = await app.tasks.failed({ limit: 1, ...(cursor && { cursor }) });
+    seen.push(...page.items.map(({ id }) => id));
     cursor = page.cursor;
   } while (cursor !== undefined);
   expect(seen).toEqual([ids[0], ids[2], ids[1], ids[3]]);
-  const strange = app.broker.deadLetters({ queue: "mail", cursor: "failed/other/x" });
+  const strange = app.tasks.failed({ queue: "mail", cursor: "failed/other/x" });
   await expect(strange).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
 });
 
@@ -123,11 +122,11 @@ test("retry: a failed task runs as a new generation with fresh attempts and its 
   const app = await world.app([task]);
   await app.createWorker().start();
   const { id } = await task.delay();
-  await world.drive(app.handle(id).settle());
+  await world.drive(app.tasks.handle(id).settle());
   expect(await app.backend.get(id)).toMatchObject({ state: "failed", attempt: 2 });
-  const receipt = await app.broker.retry(id);
+  const receipt = await app.tasks.retry(id);
   expect(receipt).toMatchObject({ id, generation: 2 });
-  expect(await world.drive(app.handle(id).result())).toBe("well");
+  expect(await world.drive(app.tasks.handle(id).result())).toBe("well");
   const view = await app.backend.get(id);
   expect(view).toMatchObject({ state: "succeeded", attempt: 4, generation: 2, error: undefined });
   const outcomes = view?.attempts.map(({ attempt, outcome }) => [attempt, outcome]);
@@ -147,7 +146,7 @@ test("retry: however the task ended, and with another input, queue, priority and
   await app.createWorker({ queues: ["default", "other"] }).start();
   const done = await echo.delay("a");
   expect(await world.drive(done.result())).toBe("a");
-  await app.broker.retry(done.id, { input: "b", queue: "other", priority: 9, in: "1m" });
+  await app.tasks.retry(done.id, { input: "b", queue: "other", priority: 9, in: "1m" });
   expect(await app.backend.get(done.id)).toMatchObject({
     state: "scheduled",
     queue: "other",
@@ -155,17 +154,17 @@ test("retry: however the task ended, and with another input, queue, priority and
     input: "b",
     result: undefined,
   });
-  expect(await world.drive(app.handle(done.id).result())).toBe("b");
+  expect(await world.drive(app.tasks.handle(done.id).result())).toBe("b");
 
   const cancelled = await echo.delay("c", { in: "1h" });
-  await app.broker.cancel(cancelled.id);
-  await app.broker.retry(cancelled.id);
-  expect(await world.drive(app.handle(cancelled.id).result())).toBe("c");
+  await app.tasks.cancel(cancelled.id);
+  await app.tasks.retry(cancelled.id);
+  expect(await world.drive(app.tasks.handle(cancelled.id).result())).toBe("c");
 
   const expired = await echo.delay("d", { queue: "nobody", expiresIn: "2s" });
   await world.until(async () => (await app.backend.get(expired.id))?.state === "expired");
-  await app.broker.retry(expired.id, { queue: "default" });
-  expect(await world.drive(app.handle(expired.id).result())).toBe("d");
+  await app.tasks.retry(expired.id, { queue: "default" });
+  expect(await world.drive(app.tasks.handle(expired.id).result())).toBe("d");
 });
 
 test("retry: the total timeout begins again, the time to be started is gone", async () => {
@@ -174,10 +173,10 @@ test("retry: the total timeout begins again, the time to be started is gone", as
   const app = await world.app([task]);
   const options = { totalTimeout: "1h", expiresIn: "1h" };
   const { id } = await task.delay({ error: "E" }, options);
-  await app.broker.cancel(id);
+  await app.tasks.cancel(id);
   await world.clock.leap(7_200_000);
   const now = world.clock.now();
-  await app.broker.retry(id, { in: "10m" });
+  await app.tasks.retry(id, { in: "10m" });
   const view = await app.backend.get(id);
   expect(view?.expiresAt).toBeUndefined();
   expect(view?.deadlineAt).toEqual(new Date(now + 4_200_000));
@@ -186,16 +185,13 @@ test("retry: the total timeout begins again, the time to be started is gone", as
 test("retry: whoever waits sees the next end, not the old one", async () => {
   await using world = createWorld();
   const { app, health, ids } = await withFailures(world, [{ error: "E" }]);
-  const { clock, random } = world;
-  const backend = new Backend(app.store, { clock, random }, app.broker);
-  const old = backend.handle({ id: ids[0] ?? "", revision: 0, created: false });
+  const old = (await world.app()).tasks.handle(ids[0] ?? "");
   await expect(old.result()).rejects.toMatchObject({ code: "TASK_FAILED" });
   health.well = true;
   const next = await old.retry();
   expect(next.revision).toBeGreaterThan(0);
-  const results = Promise.all([next.result(), old.result(), app.handle(next.id).result()]);
+  const results = Promise.all([next.result(), old.result(), app.tasks.handle(next.id).result()]);
   expect(await world.drive(results)).toEqual(["E", "E", "E"]);
-  await backend.close();
 });
 
 test("retry: of two at once one makes the new generation", async () => {
@@ -204,7 +200,7 @@ test("retry: of two at once one makes the new generation", async () => {
   await world.drive(worker.stop());
   const other = await world.app();
   const outcomes = await Promise.allSettled(
-    [app, other].map(({ broker }) => broker.retry(ids[0] ?? "")),
+    [app, other].map(({ tasks }) => tasks.retry(ids[0] ?? "")),
   );
   const codes = outcomes.map((each) =>
     each.status === "fulfilled" ? "retried" : (each.reason as { code: string }).code,
@@ -223,13 +219,13 @@ test("retry: what is not allowed is refused, and the store is unchanged", async 
   await world.until(() => held.running() === 1);
   const waiting = await held.task.delay(undefined, { queue: "nobody" });
   const ended = await sum.delay([1], { queue: "nobody" });
-  await app.broker.cancel(ended.id);
+  await app.tasks.cancel(ended.id);
   await world.clock.settle();
   const { revision } = world.storage;
   for (const { id } of [running, waiting]) {
-    await expect(app.broker.retry(id)).rejects.toMatchObject({ code: "TASK_NOT_ENDED" });
+    await expect(app.tasks.retry(id)).rejects.toMatchObject({ code: "TASK_NOT_ENDED" });
   }
-  await expect(app.broker.retry("nobody")).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  await expect(app.tasks.retry("nobody")).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
   const refused = [
     [{ input: ["a"] }, "INVALID_INPUT"],
     [{ queue: "a/b" }, "INVALID_OPTIONS"],
@@ -239,7 +235,7 @@ test("retry: what is not allowed is refused, and the store is unchanged", async 
     [{ attempts: 3 } as object, "INVALID_OPTIONS"],
   ] as const;
   for (const [options, code] of refused) {
-    await expect(app.broker.retry(ended.id, options)).rejects.toMatchObject({ code });
+    await expect(app.tasks.retry(ended.id, options)).rejects.toMatchObject({ code });
   }
   expect(world.storage.revision).toBe(revision);
 });
@@ -247,16 +243,16 @@ test("retry: what is not allowed is refused, and the store is unchanged", async 
 test("retryMany: retries what fits, once each, and says what was skipped", async () => {
   await using world = createWorld();
   const { app, health, ids } = await withFailures(world, MIXED);
-  const dry = await app.broker.retryMany({ error: "TimeoutError", dryRun: true });
+  const dry = await app.tasks.retryMany({ error: "TimeoutError", dryRun: true });
   expect(dry).toEqual({ retried: 3, skipped: 0, ids: [ids[0], ids[2], ids[3]], more: false });
   expect(await keysOf(world, "failed/")).toHaveLength(4);
   health.well = true;
-  const first = await app.broker.retryMany({ error: "TimeoutError", limit: 2 });
+  const first = await app.tasks.retryMany({ error: "TimeoutError", limit: 2 });
   const cursor = expect.stringMatching(/^\d+\/failed\//);
   expect(first).toEqual({ retried: 2, skipped: 0, ids: [ids[0], ids[2]], more: true, cursor });
-  const rest = await app.broker.retryMany({ change: { queue: "other", input: { error: "new" } } });
+  const rest = await app.tasks.retryMany({ change: { queue: "other", input: { error: "new" } } });
   expect(rest.ids).toEqual([ids[1], ids[3]]);
-  const results = await world.drive(Promise.all(ids.map((id) => app.handle(id).result())));
+  const results = await world.drive(Promise.all(ids.map((id) => app.tasks.handle(id).result())));
   expect(results).toEqual(["TimeoutError", "new", "TimeoutError", "new"]);
   expect(await keysOf(world, "failed/")).toEqual([]);
 });
@@ -270,7 +266,7 @@ test("retryMany: goes on behind its cursor, and leaves alone what has failed aga
   let cursor: string | undefined;
   do {
     const report = await retry({ limit: 2, ...(cursor && { cursor }) });
-    for (const id of report.ids) await world.drive(app.handle(id).settle());
+    for (const id of report.ids) await world.drive(app.tasks.handle(id).settle());
     seen.push(...report.ids);
     cursor = report.cursor;
   } while (cursor !== undefined);
@@ -288,10 +284,10 @@ test("retryMany: any number of calls at once retry each task once, also while th
   const errors = Array.from({ length: 40 }, () => ({ error: "E" }));
   const { app, ids } = await withFailures(world, errors);
   const others = await Promise.all([world.app(), world.app()]);
-  const calls = [app, ...others].map(({ broker }) => broker.retryMany());
+  const calls = [app, ...others].map(({ tasks }) => tasks.retryMany());
   const reports = await world.drive(Promise.all(calls));
   const retried = reports.reduce((sum, report) => sum + report.retried, 0);
-  await world.drive(Promise.all(ids.map((id) => app.handle(id).settle())));
+  await world.drive(Promise.all(ids.map((id) => app.tasks.handle(id).settle())));
   let generations = 0;
   for (const id of ids) generations += ((await app.backend.get(id))?.generation ?? 0) - 1;
   expect(retried).toBeGreaterThanOrEqual(40);
@@ -306,7 +302,7 @@ test("retryMany: with state those that ended like this, steps with the task they
     name: "flow",
     run: (_: unknown, ctx) => ctx.run(task, { error: "x" }),
   });
-  const parent = await (await world.app([flow, task])).enqueue("flow", 1, { id: "flow" });
+  const parent = await (await world.app([flow, task])).tasks.enqueue("flow", 1, { id: "flow" });
   await (await world.app([flow, task])).createWorker().start();
   await world.drive(parent.settle());
   const late = await task.delay({ error: "late" }, { id: "late", in: "1h", expiresIn: "2h" });

@@ -40,7 +40,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     const waits = [...kept, awaited].map((handle) => codeOf(handle.result()));
     await world.clock.settle();
     await back(way);
-    waits.push(codeOf(idle.result()), codeOf(app.backend.handle(receipt).result()));
+    waits.push(codeOf(idle.result()), codeOf(app.services.handle(receipt).result()));
     const added = await world.drive(echo.delay(count));
     waits.push(added.result());
     await world.drive(app.createWorker().start());

@@ -11,8 +11,8 @@ test("waiting: whoever waits for a task that nobody takes hears what is missing"
   await using world = createWorld();
   using said = noteEvents(EVENT);
   const producer = await world.app();
-  const { id } = await producer.enqueue("quick", { n: 7 }, { queue: "mail" });
-  const result = producer.handle(id).result();
+  const { id } = await producer.tasks.enqueue("quick", { n: 7 }, { queue: "mail" });
+  const result = producer.tasks.handle(id).result();
   await world.until(() => said.seen.length === 1);
   expect(said.seen[0]).toMatchObject({ id, name: "quick", queue: "mail" });
   expect(said.seen[0]?.why).toBe(
@@ -33,8 +33,8 @@ test("waiting: a queue that no worker takes from, and a task that none knows, ar
   const app = await world.app([defineQuickTask("known")]);
   await app.createWorker().start();
   const wanted = [
-    await app.enqueue("known", { n: 1 }, { queue: "mail" }),
-    await app.enqueue("unknown", { n: 1 }),
+    await app.tasks.enqueue("known", { n: 1 }, { queue: "mail" }),
+    await app.tasks.enqueue("unknown", { n: 1 }),
   ];
   const ending = new AbortController();
   const waits = wanted.map((task) => task.result({ signal: ending.signal }).catch(() => "ended"));
@@ -54,7 +54,7 @@ test("waiting: a step of a task that no worker knows is named, though no program
   const order = defineTask({ name: "order", run: (_, ctx) => ctx.run(charge, { n: 1 }) });
   const app = await world.app([order]);
   await app.createWorker().start();
-  const { id } = await app.enqueue("order");
+  const { id } = await app.tasks.enqueue("order");
   await world.until(() => said.seen.length === 1);
   expect(said.seen[0]).toMatchObject({ id: `${id}/charge`, name: "charge" });
   expect(said.seen[0]?.why).toContain("charge: list it in createApp({ tasks })");
@@ -94,7 +94,7 @@ test("waiting: a watch of one task hears it, too; a task for later is waited for
   using said = noteEvents(EVENT);
   const app = await world.app();
   const startedAt = world.clock.now();
-  const later = await app.enqueue("quick", { n: 1 }, { in: "10m" });
+  const later = await app.tasks.enqueue("quick", { n: 1 }, { in: "10m" });
   const ending = new AbortController();
   const followed = (async () => {
     const states: string[] = [];
@@ -125,7 +125,7 @@ test("waiting: a handler that waits for a task of its own worker's only place he
   expect(said.seen[0]?.why).toContain(`held by ${id}. If one of those tasks waits for this one`);
   // With one more place it is no waiting for itself.
   await app.createWorker({ concurrency: 1 }).start();
-  expect(await world.drive(app.handle(id).result())).toBe(7);
+  expect(await world.drive(app.tasks.handle(id).result())).toBe(7);
   expect(said.seen).toHaveLength(1);
 });
 

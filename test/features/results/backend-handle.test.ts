@@ -93,8 +93,8 @@ test("result: of a task that is removed while waited for says so, as does one th
   const waiting = handle.result();
   await app.broker.remove(handle.id);
   await expect(world.drive(waiting)).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
-  await expect(app.handle("none").result()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
-  await expect(app.handle("none").state()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  await expect(app.tasks.handle("none").result()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  await expect(app.tasks.handle("none").state()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
 });
 
 test("result: asked for long after the end is there at once, by the handle or its id", async () => {
@@ -107,7 +107,7 @@ test("result: asked for long after the end is there at once, by the handle or it
   const second = await echo.delay(2);
   await world.clock.advance(5_000);
   expect(await world.drive(second.result())).toBe(2);
-  expect(await world.drive(app.handle(second.id).result())).toBe(2);
+  expect(await world.drive(app.tasks.handle(second.id).result())).toBe(2);
 });
 
 test("result: 500 waits of one app share one watch", { tags: "long" }, async () => {
@@ -116,7 +116,7 @@ test("result: 500 waits of one app share one watch", { tags: "long" }, async () 
   const worker = (await world.app([echo])).createWorker({ concurrency: 50 });
   const { app, store } = await troubledApp(world, []);
   const inputs = Array.from({ length: 500 }, (_, n) => n);
-  const handles = await Promise.all(inputs.map((n) => app.enqueue("echo", n)));
+  const handles = await Promise.all(inputs.map((n) => app.tasks.enqueue("echo", n)));
   const results = Promise.all(handles.map((handle) => handle.result()));
   await worker.start();
   expect(await world.drive(results)).toEqual(inputs);
@@ -128,7 +128,7 @@ test("result: history that is lost under the waits does not lose their ends", as
   const echo = defineTask({ name: "echo", run: (input: number) => input });
   const worker = (await world.app([echo])).createWorker({ concurrency: 10 });
   const { app, store } = await troubledApp(world, []);
-  const handles = await Promise.all([1, 2, 3].map((n) => app.enqueue("echo", n)));
+  const handles = await Promise.all([1, 2, 3].map((n) => app.tasks.enqueue("echo", n)));
   const results = Promise.all(handles.map((handle) => handle.result()));
   await world.clock.settle();
   store.away = true;

@@ -97,11 +97,11 @@ test("list: by state finds the few among many, and names wrong options", {
   const other = defineTask({ name: "other", run: () => 1 });
   const app = await world.app([task]);
   const ids = Array.from({ length: 1_500 }, (_, n) => `t${String(n).padStart(4, "0")}`);
-  await (await world.app([other])).enqueue("other", undefined, { id: "t1200x" });
+  await (await world.app([other])).tasks.enqueue("other", undefined, { id: "t1200x" });
   await task.delayMany(ids, (_, index) => ({ id: ids[index] ?? "" }));
   const worker = (await world.app([defineTask({ name: "other", run: () => 1 })])).createWorker();
   await worker.start();
-  await world.drive(app.handle("t1200x").result());
+  await world.drive(app.tasks.handle("t1200x").result());
   const found = await app.backend.list({ state: "succeeded" });
   expect(found.tasks.map(({ id }) => id)).toEqual(["t1200x"]);
   expect(() => app.backend.list({ state: "done" as "failed" })).toThrow(/^state must be one of/);
@@ -193,7 +193,7 @@ test("watch: large tasks, more tasks than it remembers, and a start in the middl
   const { revision } = world.storage;
   const worker = (await world.app([echo()])).createWorker();
   await worker.start();
-  await world.drive(app.handle("large").result());
+  await world.drive(app.tasks.handle("large").result());
   const changes = await collect(app.backend.watch({ after: revision }), asMany(2));
   const input = "x".repeat(10_000);
   expect(changes).toMatchObject([
@@ -232,15 +232,21 @@ test("update: sets and adds, is rounded, and nothing to change is no write", asy
   expect(world.storage.revision).toBe(revision);
   await app.backend.update(attempt, { percent: 33.33333, detail: { disk: 1 } });
   await app.backend.update(attempt, { advance: 10 });
-  expect(await app.backend.progress("a")).toMatchObject({ percent: 43.3333, detail: { disk: 1 } });
+  expect((await app.backend.get("a"))?.progress).toMatchObject({
+    percent: 43.3333,
+    detail: { disk: 1 },
+  });
   await app.backend.update(attempt, { advance: 1_000 });
   const full = world.storage.revision;
   await app.backend.update(attempt, { advance: 5 });
   await app.backend.update(attempt, { percent: 100 });
   expect(world.storage.revision).toBe(full);
   await app.backend.update(attempt, { detail: { disk: 2 } });
-  expect(await app.backend.progress("a")).toMatchObject({ percent: 100, detail: { disk: 2 } });
-  expect(await app.backend.progress("b")).toBeUndefined();
+  expect((await app.backend.get("a"))?.progress).toMatchObject({
+    percent: 100,
+    detail: { disk: 2 },
+  });
+  expect((await app.backend.get("b"))?.progress).toBeUndefined();
 });
 
 test("update: 60 calls at once add up", async () => {
@@ -255,7 +261,7 @@ test("update: 60 calls at once add up", async () => {
     Array.from({ length: 30 }, () => backend.update(attempt, { advance: 1.5 })),
   );
   await world.drive(Promise.all(one));
-  expect((await app.backend.progress("a"))?.percent).toBe(90);
+  expect((await app.backend.get("a"))?.progress?.percent).toBe(90);
 });
 
 test("update: a new attempt begins from nothing, whatever the last one reported", async () => {
@@ -268,7 +274,7 @@ test("update: a new attempt begins from nothing, whatever the last one reported"
   await first?.release();
   const second = await world.drive(app.broker.dequeue("a"));
   await app.backend.update({ id: "a", fence: second?.fence ?? 0 }, { advance: 5 });
-  expect(await app.backend.progress("a")).toMatchObject({ percent: 5 });
+  expect((await app.backend.get("a"))?.progress).toMatchObject({ percent: 5 });
 });
 
 test("update: of a stale attempt or an unknown task is refused, and so are bad reports", async () => {
@@ -304,7 +310,7 @@ test("update: a damaged progress record is replaced", async () => {
   const damaged = put(taskKey("a", "progress"), Buffer.from("{"));
   await world.store.commit([{ guards: [], writes: [damaged] }]);
   await app.backend.update({ id: "a", fence: taken?.fence ?? 0 }, { advance: 7 });
-  expect((await app.backend.progress("a"))?.percent).toBe(7);
+  expect((await app.backend.get("a"))?.progress?.percent).toBe(7);
 });
 
 test("remove: takes everything of a task that waits or has ended, and nothing of one that runs", async () => {

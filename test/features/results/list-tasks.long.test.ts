@@ -160,7 +160,7 @@ test("list: by queue, name, state and time, several of each; all that is given m
   expect(await list({ since: noon })).toBe("a1 b1 c1");
   expect(await list({ until: "1m" })).toBe("old");
   await world.clock.advance(60_000);
-  await world.drive(app.broker.cancel("old"));
+  await world.drive(app.tasks.cancel("old"));
   expect(await list({ since: "30s" })).toBe("old");
   expect(await list({ since: "30s", latest: true })).toBe("old");
   expect(await list({ since: noon.toISOString(), until: noon, queue: "b" })).toBe("b1 old");

@@ -46,10 +46,10 @@ test("past: a page, a task, a queue and the workers are shown as they were", asy
 test("past: the pages of a list are of one moment, whatever goes on", async () => {
   await using world = createWorld();
   const app = await world.app();
-  for (let n = 0; n < 5; n += 1) await app.enqueue("t", n, { id: `t${n}` });
+  for (let n = 0; n < 5; n += 1) await app.tasks.enqueue("t", n, { id: `t${n}` });
   const first = await app.tasks.list({ limit: 3 });
   await app.tasks.remove("t4");
-  await app.enqueue("t", 0, { id: "t5" });
+  await app.tasks.enqueue("t", 0, { id: "t5" });
   const { cursor = "", revision } = first;
   const second = await app.tasks.list({ limit: 3, cursor, at: revision });
   expect(second.items.map(({ id }) => id)).toEqual(["t3", "t4"]);

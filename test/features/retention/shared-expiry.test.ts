@@ -119,7 +119,7 @@ test("shared expiry: a queue that may keep only so many keeps exactly those", {
     await world.drive(Promise.all(handles.map((handle) => handle.settle())));
   };
   await run();
-  await world.drive(app.queues.configure("default", { keep: { count: 70 } }));
+  await world.drive(app.queues.set("default", { keep: { count: 70 } }));
   await during(MINUTE, runKeeper);
   const kept = keys("task/").filter((key) => key.endsWith("#spec")).length;
   // What was written before the limit goes as it was written.

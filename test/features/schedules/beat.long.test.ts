@@ -201,7 +201,7 @@ test("rescue audit: where the last worker vanished, its tasks wait again, put ba
   reader.createBeat().start();
   store.away = true;
   await dropSessions(world);
-  const state = () => reader.handle(handle.id).state();
+  const state = () => reader.tasks.handle(handle.id).state();
   await world.until(async () => (await state()).state === "pending");
   const by = (await leaderIn(world)) as string;
   expect(rescued.seen).toMatchObject([{ id: handle.id, by, state: "pending" }]);
@@ -267,7 +267,7 @@ test("deadlines: a task given back after it should have been started has expired
   await using world = createWorld();
   const { app, handle } = await dequeued(world, { expiresIn: "20s" });
   await world.clock.advance(30_000);
-  const reader = (await world.app()).handle(handle.id);
+  const reader = (await world.app()).tasks.handle(handle.id);
   expect((await reader.state()).state).toBe("running");
   expect(await deadlines(world)).toEqual([]);
   await world.drive(app.close());

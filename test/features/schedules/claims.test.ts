@@ -31,7 +31,7 @@ test("schedules: a task's own debounce takes in its schedules as any call", asyn
   await using s = await setup({ debounce: { key: "k", wait: "15s", maxWait: "25s" } });
   const start = s.world.clock.now();
   const dueAfter = async () => {
-    const { dueAt } = await s.app.handle(s.idAt("s", 10)).state();
+    const { dueAt } = await s.app.tasks.handle(s.idAt("s", 10)).state();
     return ((dueAt?.getTime() ?? 0) - start) / 1_000;
   };
   await s.world.clock.advance(11_000);

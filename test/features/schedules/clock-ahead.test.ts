@@ -141,7 +141,7 @@ test("clock: a throttle that a clock put years into the future is over", async (
   const until = world.clock.now() + 5 * YEAR;
   const writes = [put(claimKey("throttle", "ping", "a"), encodeRecord({ id: "old", until }))];
   await world.store.commit([{ guards: [], writes }]);
-  const handle = await app.enqueue("ping", 1, { throttle: { key: "a", per: "1m" } });
+  const handle = await app.tasks.enqueue("ping", 1, { throttle: { key: "a", per: "1m" } });
   expect(handle.created).toBe(true);
 });
 

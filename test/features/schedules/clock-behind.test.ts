@@ -35,8 +35,8 @@ async function setup(tasks: Parameters<ReturnType<typeof createWorld>["app"]>[0]
 
 test("clock behind: a Beat starts no task early, and expires none", async () => {
   await using s = await setup();
-  const later = await s.world.drive(s.app.enqueue("work", 1, { in: "1h" }));
-  const expires = await s.world.drive(s.app.enqueue("work", 2, { expiresIn: "1h" }));
+  const later = await s.world.drive(s.app.tasks.enqueue("work", 1, { in: "1h" }));
+  const expires = await s.world.drive(s.app.tasks.enqueue("work", 2, { expiresIn: "1h" }));
   const states = () => s.world.drive(Promise.all([later.state(), expires.state()]));
   const before = await states();
   s.behind.createBeat().start();
@@ -67,7 +67,7 @@ test("clock behind: a worker shortens no sleep, timeout or snooze of a workflow"
   await using s = await setup([flow]);
   const first = s.app.createWorker();
   await s.world.drive(first.start());
-  const handle = await s.world.drive(s.app.enqueue("flow", undefined));
+  const handle = await s.world.drive(s.app.tasks.enqueue("flow", undefined));
   await s.world.clock.advance(5_000);
   await s.world.drive(first.stop());
   await s.world.drive(s.behind.createWorker().start());
@@ -90,10 +90,10 @@ test.each(["pause", "rate"])("clock behind: the %s of a limit stays in force", a
   await using s = await setup([task]);
   const first = s.app.createWorker();
   await s.world.drive(first.start());
-  await s.world.drive((await s.world.drive(s.app.enqueue("call", undefined))).result());
+  await s.world.drive((await s.world.drive(s.app.tasks.enqueue("call", undefined))).result());
   await s.world.drive(first.stop());
   if (kind === "pause") await s.world.drive(s.app.limits.pause("api", "1h"));
-  await s.world.drive(s.app.enqueue("call", undefined));
+  await s.world.drive(s.app.tasks.enqueue("call", undefined));
   s.behind.createBeat().start();
   await s.world.drive(s.behind.createWorker().start());
   await s.world.clock.advance(MINUTE);
@@ -104,7 +104,7 @@ test.each(["pause", "rate"])("clock behind: the %s of a limit stays in force", a
 test.each(["1h", "365d"] as const)("clock behind: a throttle of %s holds", async (per) => {
   await using s = await setup();
   const call = (app: typeof s.app) =>
-    s.world.drive(app.enqueue("ping", 1, { throttle: { key: "a", per } }));
+    s.world.drive(app.tasks.enqueue("ping", 1, { throttle: { key: "a", per } }));
   await call(s.app);
   expect(await call(s.behind)).toMatchObject({ created: false });
   expect(await call(s.app)).toMatchObject({ created: false });
@@ -113,9 +113,9 @@ test.each(["1h", "365d"] as const)("clock behind: a throttle of %s holds", async
 test("clock behind: a call does not bring a debounced task forward", async () => {
   await using s = await setup();
   const options = { debounce: { key: "a", wait: "10m", maxWait: "1h" }, expiresIn: "20m" } as const;
-  const first = await s.world.drive(s.app.enqueue("ping", 1, options));
+  const first = await s.world.drive(s.app.tasks.enqueue("ping", 1, options));
   const { dueAt, expiresAt } = await s.world.drive(first.state());
-  await s.world.drive(s.behind.enqueue("ping", 2, options));
+  await s.world.drive(s.behind.tasks.enqueue("ping", 2, options));
   expect(await s.world.drive(first.state())).toMatchObject({ input: 2, dueAt, expiresAt });
 });
 
@@ -138,7 +138,7 @@ test("clock behind: a buffered run still waits for a run that will be retried", 
   const clock = createWrongClock(world.clock);
   bundle.tick({ clock });
   await world.clock.advance(11_000);
-  await world.drive(app.handle(bundle.idAt("s", 10)).reschedule({ in: "1h" }));
+  await world.drive(app.tasks.handle(bundle.idAt("s", 10)).reschedule({ in: "1h" }));
   await world.clock.advance(10_000);
   clock.skewMs = -2 * HOUR;
   await world.clock.advance(5_000);

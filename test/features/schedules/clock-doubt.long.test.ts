@@ -10,11 +10,11 @@ const DAY = 24 * HOUR;
 
 /** A task that has ended, one for later, and one that has to begin soon. */
 async function orders(world: World, app: App) {
-  const done = await app.enqueue("quick", { n: 1 }, { retention: "1d" });
+  const done = await app.tasks.enqueue("quick", { n: 1 }, { retention: "1d" });
   await world.drive(done.result());
   const [later, soon] = [{ in: "2h" }, { queue: "nobody", expiresIn: "2h" }] as const;
-  const waiting = await app.enqueue("quick", { n: 2 }, later);
-  const expiring = await app.enqueue("quick", { n: 3 }, soon);
+  const waiting = await app.tasks.enqueue("quick", { n: 2 }, later);
+  const expiring = await app.tasks.enqueue("quick", { n: 3 }, soon);
   return (by = app) =>
     Promise.all([done, waiting, expiring].map(async ({ id }) => (await by.tasks.get(id))?.state));
 }

@@ -202,7 +202,7 @@ test("overlap: a run that was retried by hand is the run under way", async () =>
   await s.end(1);
   await world.clock.advance(3_000);
   expect((await s.view()).runs.map(({ state }) => state)).toEqual(["failed", "succeeded"]);
-  await world.drive(app.handle(s.idAt("s", 10)).retry());
+  await world.drive(app.tasks.handle(s.idAt("s", 10)).retry());
   await world.clock.advance(1_000);
   expect((await s.view()).runs.map(({ state }) => state)).toEqual(["running", "succeeded"]);
   await world.clock.advance(10_000);
@@ -272,7 +272,7 @@ test.each(["skip", "allow"] as const)(
     await s.world.clock.advance(11_000);
     await s.end(0);
     const [old = ""] = await trigger(s, 11, true);
-    for (const id of [old, s.idAt("s", 10)]) await s.world.drive(s.app.handle(id).retry());
+    for (const id of [old, s.idAt("s", 10)]) await s.world.drive(s.app.tasks.handle(id).retry());
     await s.world.clock.advance(10_000);
     const { runs } = await s.view();
     const retried = runs.filter(({ id }) => id === old || id === s.idAt("s", 10));
@@ -287,7 +287,8 @@ test("overlap: a retry counts although its run's end is just being stored", asyn
   await using s = await setup("skip");
   await s.world.clock.advance(11_000);
   await s.end(0);
-  let retry: (() => Promise<unknown>) | undefined = () => s.app.handle(s.idAt("s", 10)).retry();
+  let retry: (() => Promise<unknown>) | undefined = () =>
+    s.app.tasks.handle(s.idAt("s", 10)).retry();
   class RetriesFirst extends PassingStore {
     override async commit(...[parts]: Parameters<Store["commit"]>) {
       const first = parts.some(({ writes }) => writes[0]?.key === "schedule/s") && retry;
@@ -330,7 +331,7 @@ test.each(["bufferOne", "bufferAll", "cancelOther"] as const)(
       const slow = holdStore(SlowReads);
       await using s = await setup(overlap, slow.decorate);
       await s.world.clock.advance(19_000);
-      const earlier = s.app.handle(s.idAt("s", 10));
+      const earlier = s.app.tasks.handle(s.idAt("s", 10));
       let reads = 0;
       slow.store.afterRead = async (key) => {
         if (!key.includes(earlier.id) || ++reads !== last) return;

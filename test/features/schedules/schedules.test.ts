@@ -82,9 +82,9 @@ test("schedules: one is made, read, listed, replaced and removed", async () => {
   expect(replaced.createdAt).toEqual(made.createdAt);
   for (const name of ["a", "b", "z"]) await schedules.create(name, { task: "t", every: "1h" });
   const first = await schedules.list({ limit: 3 });
-  expect(first.schedules.map(({ name }) => name)).toEqual(["a", "b", "nightly"]);
+  expect(first.items.map(({ name }) => name)).toEqual(["a", "b", "nightly"]);
   const rest = await schedules.list({ cursor: first.cursor ?? "" });
-  expect(rest.schedules.map(({ name }) => name)).toEqual(["z"]);
+  expect(rest.items.map(({ name }) => name)).toEqual(["z"]);
   expect(rest.cursor).toBeUndefined();
   expect(await schedules.remove("nightly")).toBe(true);
   expect(await schedules.remove("nightly")).toBe(false);

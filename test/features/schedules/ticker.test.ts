@@ -164,7 +164,7 @@ test("ticker: a task that has the id of an instant already is that instant's tas
   await using bundle = await createScheduleWorld();
   const { world, app } = bundle;
   await app.schedules.create("s", { task: "t", every: "10s", overlap: "allow" });
-  await app.enqueue("t", undefined, { id: bundle.idAt("s", 10) });
+  await app.tasks.enqueue("t", undefined, { id: bundle.idAt("s", 10) });
   bundle.tick();
   await world.clock.advance(20_000);
   expect([...bundle.specs()]).toEqual([

@@ -128,7 +128,7 @@ test("dequeue: closing the app gives back what is held, the attempt not counted"
   const other = await world.app([task]);
   await other.createWorker().start();
   await world.drive(app.close());
-  expect(await world.drive(other.handle("a").result())).toBe(1);
+  expect(await world.drive(other.tasks.handle("a").result())).toBe(1);
   expect(await other.backend.get("a")).toMatchObject({ attempt: 1 });
 });
 
@@ -166,7 +166,7 @@ test("dequeue: of many who want one task one gets it, and no hands pile up", asy
   await using world = createWorld();
   const task = echo();
   const apps = await Promise.all([1, 2, 3, 4].map(() => world.app([echo()])));
-  await (await world.app([task])).enqueue("echo", 1, { id: "a" });
+  await (await world.app([task])).tasks.enqueue("echo", 1, { id: "a" });
   const all = await Promise.all(apps.map((app) => app.broker.dequeue("a")));
   expect(all.filter((taken) => taken !== undefined)).toHaveLength(1);
   await world.clock.settle();

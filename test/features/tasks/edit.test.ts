@@ -15,7 +15,7 @@ async function keysOf({ store }: World, prefix: string): Promise<string[]> {
 }
 
 async function run(world: World, app: App, id: string): Promise<unknown> {
-  return world.drive(app.handle(id).result({ timeout: "10m" }));
+  return world.drive(app.tasks.handle(id).result({ timeout: "10m" }));
 }
 
 test("edit: a waiting task runs with its new input, also when both are large", async () => {
@@ -27,10 +27,10 @@ test("edit: a waiting task runs with its new input, also when both are large", a
   const grown = await echo.delay({ text: "b" });
   const shrunk = await echo.delay({ text: large });
   const delayed = await echo.delay({ text: "c" }, { in: "10s" });
-  await app.broker.edit(small.id, { text: "new" });
-  await app.broker.edit(grown.id, { text: large });
-  await app.broker.edit(shrunk.id, { text: "small" });
-  await app.broker.edit(delayed.id, { text: "later" });
+  await app.tasks.handle(small.id).edit({ text: "new" });
+  await app.tasks.handle(grown.id).edit({ text: large });
+  await app.tasks.handle(shrunk.id).edit({ text: "small" });
+  await app.tasks.handle(delayed.id).edit({ text: "later" });
   await app.createWorker().start();
   expect(await run(world, app, small.id)).toBe("new");
   expect(await run(world, app, grown.id)).toBe(large);
@@ -48,11 +48,13 @@ test("edit: an input that the schema refuses changes nothing", async () => {
   const app = await world.app([sum]);
   const { id } = await sum.delay([1, 2]);
   const { revision } = world.storage;
-  await expect(app.broker.edit(id, ["a"])).rejects.toMatchObject({ code: "INVALID_INPUT" });
-  await expect(app.broker.edit(id, [Number.NaN])).rejects.toMatchObject({ code: "NOT_JSON" });
-  const tooLarge = app.broker.edit(id, "x".repeat(300_000));
+  await expect(app.tasks.handle(id).edit(["a"])).rejects.toMatchObject({ code: "INVALID_INPUT" });
+  await expect(app.tasks.handle(id).edit([Number.NaN])).rejects.toMatchObject({ code: "NOT_JSON" });
+  const tooLarge = app.tasks.handle(id).edit("x".repeat(300_000));
   await expect(tooLarge).rejects.toMatchObject({ code: "PAYLOAD_TOO_LARGE" });
-  await expect(app.broker.edit("nobody", [1])).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  await expect(app.tasks.handle("nobody").edit([1])).rejects.toMatchObject({
+    code: "TASK_NOT_FOUND",
+  });
   expect(world.storage.revision).toBe(revision);
 });
 
@@ -63,7 +65,7 @@ test("reschedule: a delayed task moves, and starts at its new time and no earlie
   await app.createWorker().start();
   const begin = world.clock.now();
   const { id } = await quick.delay({ n: 1 }, { in: "1h" });
-  await app.broker.reschedule(id, { in: "5s" });
+  await app.tasks.handle(id).reschedule({ in: "5s" });
   expect(await keysOf(world, "due/")).toHaveLength(1);
   await run(world, app, id);
   const startedAt = (await app.backend.get(id))?.startedAt?.getTime() ?? 0;
@@ -77,10 +79,10 @@ test("reschedule: a pending task waits for its time; a delayed one can be had no
   const app = await world.app([quick]);
   const pending = await quick.delay({ n: 1 });
   const at = new Date(world.clock.now() + 60_000);
-  await app.broker.reschedule(pending.id, { at: at.toISOString() });
+  await app.tasks.handle(pending.id).reschedule({ at: at.toISOString() });
   expect(await app.backend.get(pending.id)).toMatchObject({ state: "scheduled", dueAt: at });
   const delayed = await quick.delay({ n: 2 }, { in: "1h" });
-  await app.broker.reschedule(delayed.id, "now");
+  await app.tasks.handle(delayed.id).reschedule("now");
   expect(await keysOf(world, "ready/")).toHaveLength(1);
   await app.createWorker().start();
   expect(await run(world, app, delayed.id)).toBe(2);
@@ -104,7 +106,7 @@ test("reschedule: a task between two attempts keeps its count", async () => {
   await app.createWorker().start();
   const { id } = await flaky.delay();
   await world.until(async () => (await app.backend.get(id))?.state === "scheduled");
-  await app.broker.reschedule(id, "now");
+  await app.tasks.handle(id).reschedule("now");
   expect(await run(world, app, id)).toBe("done");
   expect(await app.backend.get(id)).toMatchObject({ attempt: 2 });
 });
@@ -112,19 +114,18 @@ test("reschedule: a task between two attempts keeps its count", async () => {
 test("reschedule: not beyond the times by which the task must have started or ended", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const expiring = await app.enqueue("quick", 1, { expiresIn: "1m" });
-  const bounded = await app.enqueue("quick", 1, { totalTimeout: "1m" });
+  const expiring = await app.tasks.enqueue("quick", 1, { expiresIn: "1m" });
+  const bounded = await app.tasks.enqueue("quick", 1, { totalTimeout: "1m" });
   const { revision } = world.storage;
   const invalid = { code: "INVALID_OPTIONS" };
   for (const { id } of [expiring, bounded]) {
-    await expect(app.broker.reschedule(id, { in: "2m" })).rejects.toMatchObject(invalid);
+    await expect(app.tasks.handle(id).reschedule({ in: "2m" })).rejects.toMatchObject(invalid);
   }
-  const { broker } = app;
   const { id } = bounded;
-  await expect(broker.reschedule(id, { in: "20000d" })).rejects.toMatchObject(invalid);
-  await expect(broker.reschedule(id, { in: -1 })).rejects.toMatchObject(invalid);
-  await expect(broker.reschedule(id, { at: "soon" })).rejects.toMatchObject(invalid);
-  await expect(broker.reschedule(id, {} as "now")).rejects.toMatchObject(invalid);
+  await expect(app.tasks.handle(id).reschedule({ in: "20000d" })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.handle(id).reschedule({ in: -1 })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.handle(id).reschedule({ at: "soon" })).rejects.toMatchObject(invalid);
+  await expect(app.tasks.handle(id).reschedule({} as "now")).rejects.toMatchObject(invalid);
   expect(world.storage.revision).toBe(revision);
 });
 
@@ -137,10 +138,10 @@ test("edit: a task that runs or has ended is refused, and the store is unchanged
   const { id } = await held.task.delay();
   await world.until(() => held.running() === 1);
   const acts = [
-    () => app.broker.edit(id, 1),
+    () => app.tasks.handle(id).edit(1),
     () => app.broker.update(id, { priority: 1 }),
     () => app.broker.update(id, { queue: "other" }),
-    () => app.broker.reschedule(id, "now"),
+    () => app.tasks.handle(id).reschedule("now"),
   ];
   let { revision } = world.storage;
   for (const act of acts) await expect(act()).rejects.toMatchObject({ code: "TASK_RUNNING" });
@@ -162,10 +163,13 @@ test("edit: of any number of edits and a take, each wins whole or not at all", {
   const handles = await echo.delayMany(Array.from({ length: 30 }, () => ({ n: -1 })));
   const edits = handles.flatMap(({ id }) =>
     Array.from({ length: 5 }, (_, n) =>
-      app.broker.edit(id, { n }).then(
-        () => "edited",
-        (error: { code: string }) => error.code,
-      ),
+      app.tasks
+        .handle(id)
+        .edit({ n })
+        .then(
+          () => "edited",
+          (error: { code: string }) => error.code,
+        ),
     ),
   );
   await app.createWorker({ concurrency: 4 }).start();
@@ -180,8 +184,12 @@ test("edit: of any number of edits and a take, each wins whole or not at all", {
 test("remove: takes a delayed task, one without its ready entry, and all that belongs to it", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const delayed = await app.enqueue("quick", 1, { in: "1h", expiresIn: "2h", totalTimeout: "3h" });
-  const lost = await app.enqueue("quick");
+  const delayed = await app.tasks.enqueue("quick", 1, {
+    in: "1h",
+    expiresIn: "2h",
+    totalTimeout: "3h",
+  });
+  const lost = await app.tasks.enqueue("quick");
   for (const key of await keysOf(world, "ready/")) {
     await world.store.commit([{ guards: [], writes: [{ op: "delete", key }] }]);
   }
@@ -212,7 +220,7 @@ test("update: a waiting task moves to another queue and priority and keeps its p
 test("update: bad options and an unknown task are refused", async () => {
   await using world = createWorld();
   const app = await world.app([defineQuickTask("quick")]);
-  await app.enqueue("quick", { n: 1 }, { id: "a" });
+  await app.tasks.enqueue("quick", { n: 1 }, { id: "a" });
   await expect(app.broker.update("b", {})).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
   await expect(app.broker.update("a", { priority: 10 })).rejects.toThrow(/^priority must/);
   await expect(app.broker.update("a", { queue: "a/b" })).rejects.toThrow(/^queue must/);

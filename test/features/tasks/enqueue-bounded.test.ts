@@ -21,7 +21,7 @@ async function open(options: Parameters<ReturnType<typeof createWorld>["app"]>[1
     () => task.delay(1, { limit: { across: "few", running: 1 } }, wait),
     () => task.delayMany([1, 2], {}, wait),
     () => task.delayMany([1, 2].values(), {}, wait),
-    () => app.enqueue("double", 1, {}, wait),
+    () => app.tasks.enqueue("double", 1, {}, wait),
     () => app.tasks.enqueue("double", 1, {}, wait),
   ];
   return { world, task, app, store: held.store, ways };

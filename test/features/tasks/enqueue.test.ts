@@ -92,7 +92,7 @@ test("delay: the same id at the same time from many apps makes one task", async 
   await using world = createWorld();
   const apps = await Promise.all([1, 2, 3].map(() => world.app([count()])));
   const handles = await Promise.all(
-    apps.flatMap((app) => [1, 2, 3].map((n) => app.enqueue("count", n, { id: "one" }))),
+    apps.flatMap((app) => [1, 2, 3].map((n) => app.tasks.enqueue("count", n, { id: "one" }))),
   );
   expect(handles.filter(({ created }) => created)).toHaveLength(1);
   expect((await world.store.range(readyRange())).entries).toHaveLength(1);
@@ -136,10 +136,10 @@ test("delay: any text comes back as it was given", async () => {
 test("enqueue: a name that the app does not know is taken as it is, one that it knows is checked", async () => {
   await using world = createWorld();
   const app = await world.app([format()]);
-  const handle = await app.enqueue("mail.send", { to: "a" }, { queue: "mail" });
+  const handle = await app.tasks.enqueue("mail.send", { to: "a" }, { queue: "mail" });
   expect(await handle.state()).toMatchObject({ name: "mail.send", queue: "mail" });
-  await expect(app.enqueue("disk.format", {})).rejects.toThrow(refused("INVALID_INPUT"));
-  await expect(app.enqueue("a b")).rejects.toThrow(refused("INVALID_OPTIONS", "task name"));
+  await expect(app.tasks.enqueue("disk.format", {})).rejects.toThrow(refused("INVALID_INPUT"));
+  await expect(app.tasks.enqueue("a b")).rejects.toThrow(refused("INVALID_OPTIONS", "task name"));
 });
 
 test("delayMany: 5,000 tasks keep their order, in as few commits as hold them", {

@@ -53,7 +53,7 @@ test("if revision: the settings of a queue and the pause of a schedule", async (
   // The settings of a queue that was open again are empty, and still changed.
   const [mail] = (await app.queues.list()).filter(({ queue }) => queue === "mail");
   expect(mail).toBeUndefined();
-  await app.enqueue("t", 1, { queue: "mail" });
+  await app.tasks.enqueue("t", 1, { queue: "mail" });
   const [seenAgain] = (await app.queues.list()).filter(({ queue }) => queue === "mail");
   expect(seenAgain?.revision).toBe((await app.queues.get("mail")).revision);
   await expect(app.queues.set("mail", undefined as never)).rejects.toThrow("must be an object");

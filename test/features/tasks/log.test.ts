@@ -40,7 +40,7 @@ test("log: lines are kept with the task, numbered, with their time and attempt",
   ]);
   expect(lines[0]?.at.getTime()).toBeGreaterThanOrEqual(at);
   expect(dropped).toBe(0);
-  expect(texts((await app.backend.log(handle.id, { after: 1 })).lines)).toEqual(["three", ""]);
+  expect(texts((await app.tasks.log(handle.id, { after: 1 })).lines)).toEqual(["three", ""]);
 });
 
 test("log: goes on through retries and pauses where it was", async () => {
@@ -133,7 +133,7 @@ test("log: goes when its task goes, swept or removed", async () => {
   await world.drive(handle.result());
   await world.until(async () => (await app.backend.get(handle.id)) === undefined);
   expect((await world.store.range(prefixRange("log/"))).entries).toEqual([]);
-  const second = await app.enqueue("t");
+  const second = await app.tasks.enqueue("t");
   await world.drive(second.result());
   expect((await second.log()).lines.length).toBe(1);
   await app.backend.remove(second.id);
@@ -151,7 +151,7 @@ test("log: following shows what is there and what comes, until the task has ende
   });
   const seen: string[] = [];
   const follow = async () => {
-    for await (const { text } of app.backend.followLog(handle.id)) seen.push(text);
+    for await (const { text } of app.tasks.followLog(handle.id)) seen.push(text);
   };
   await world.drive(follow());
   expect(seen).toEqual(["step 0", "step 1", "step 2", "step 3", "step 4", "last"]);
@@ -165,7 +165,7 @@ test("log: following ends when its signal aborts, while the task goes on", async
     await world.clock.sleep(600_000, ctx.signal);
   });
   const follow = async () => {
-    for await (const _line of app.backend.followLog(handle.id, { signal: stop.signal })) {
+    for await (const _line of app.tasks.followLog(handle.id, { signal: stop.signal })) {
       stop.abort();
     }
   };

@@ -42,14 +42,14 @@ test("middleware: a tenant goes along with every task that is enqueued, by which
     Promise.all([
       whose.delay(undefined, { id: "one" }),
       whose.delayMany([undefined], { queue: "default" }),
-      app.enqueue("whose", undefined, { headers: { tenant: "given" } }),
+      app.tasks.enqueue("whose", undefined, { headers: { tenant: "given" } }),
       whose.delayMany([undefined].values(), { id: "four" }),
     ]),
   );
   const none = await whose.delay();
   await app.schedules.create("hourly", { task: "whose", every: "1h" });
   const triggered = await tenants.run("trigger", () => app.schedules.trigger("hourly"));
-  const handles = [one, two, three, app.handle("four"), none, triggered];
+  const handles = [one, two, three, app.tasks.handle("four"), none, triggered];
   const results = handles.map((handle) => handle?.result());
   expect(await world.drive(Promise.all(results))).toEqual([
     ...["acme", "acme", "given", "acme", "none", "trigger"],
@@ -182,7 +182,7 @@ test("middleware: what it throws first refuses the call, or fails the attempt", 
     () => task.delay({ n: 1 }),
     () => task.delayMany([{ n: 1 }]),
     () => task.delayMany([{ n: 1 }].values()),
-    () => app.enqueue("quick", { n: 1 }),
+    () => app.tasks.enqueue("quick", { n: 1 }),
   ];
   for (const call of calls) await expect(call()).rejects.toThrow("The quota is used up.");
   expect((await app.tasks.list()).items).toEqual([]);

@@ -18,7 +18,7 @@ test.each(["toString", "constructor", "hasOwnProperty"])(
       unique: name,
       id: name,
     });
-    await app.enqueue(name, undefined, { queue: "other", in: "1h" });
+    await app.tasks.enqueue(name, undefined, { queue: "other", in: "1h" });
     await world.until(() => held.calls.length === 1);
     expect(Object.entries(held.calls[0]?.ctx.headers ?? {})).toEqual([[name, "kept"]]);
     const drained = app.queues.drain(name, { reason: name });
@@ -27,7 +27,7 @@ test.each(["toString", "constructor", "hasOwnProperty"])(
     await world.drive(drained);
     expect(await world.drive(handle.result())).toBe(name);
     await app.queues.drain("other");
-    await app.queues.configure(name, { concurrency: 2 });
+    await app.queues.set(name, { concurrency: 2 });
     expect((await app.queues.list()).map(({ queue }) => queue)).toContain(name);
     expect(await app.schedules.get(name)).toMatchObject({ name });
     expect((await app.backend.list({ queue: name })).tasks).toHaveLength(1);

@@ -96,7 +96,7 @@ test("progress: NaN keeps the percentage, and becomes null in a detail", async (
 test("progress: NaN keeps the percentage of a task that was taken by hand", async () => {
   await using world = createWorld();
   const app = await world.app([]);
-  const handle = await app.enqueue("manual", 1);
+  const handle = await app.tasks.enqueue("manual", 1);
   const taken = await world.drive(app.broker.dequeue(handle.id));
   if (!taken) throw new Error("It was not taken.");
   await taken.progress(40);

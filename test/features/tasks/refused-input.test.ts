@@ -27,7 +27,7 @@ test.each([
   await using world = createWorld();
   const app = await deploy(world, options);
   const handles = await world.drive(
-    Promise.all(Array.from({ length: 20 }, () => app.enqueue("notify", "sms"))),
+    Promise.all(Array.from({ length: 20 }, () => app.tasks.enqueue("notify", "sms"))),
   );
   await world.clock.advance("45s");
   for (const { id } of handles) {
@@ -57,7 +57,7 @@ test("refused input: it fails after ten minutes, and a retry waits again", async
   await using world = createWorld();
   for (const release of ["1", "2"]) await startRelease(world, [notifyBy(["mail"])], { release });
   const app = await world.app();
-  const { id } = await world.drive(app.enqueue("notify", "fax"));
+  const { id } = await world.drive(app.tasks.enqueue("notify", "fax"));
   await world.clock.advance("595s");
   expect(await app.tasks.get(id)).toMatchObject({ attempt: 0 });
   await world.clock.advance("10s");
@@ -73,7 +73,7 @@ test("refused input: it fails at once unless another release could run it", asyn
   await startRelease(world, [notifyBy(["sms"])], { release: "2", queues: ["other"] });
   await startRelease(world, [notifyBy(["sms"], { name: "other" })], { release: "2" });
   const app = await world.app();
-  const { id } = await world.drive(app.enqueue("notify", "sms"));
+  const { id } = await world.drive(app.tasks.enqueue("notify", "sms"));
   await world.clock.advance(500);
   const view = await app.tasks.get(id);
   expect(view).toMatchObject(REFUSED);
@@ -83,7 +83,7 @@ test("refused input: it fails at once unless another release could run it", asyn
 test("refused input: the same error from a handler does not run it again", async () => {
   await using world = createWorld();
   const app = await deploy(world, { run: () => Promise.reject(new InvalidInputError("No.")) });
-  const { id } = await world.drive(app.enqueue("notify", "mail"));
+  const { id } = await world.drive(app.tasks.enqueue("notify", "mail"));
   await world.clock.advance(500);
   expect(await app.tasks.get(id)).toMatchObject(REFUSED);
 });

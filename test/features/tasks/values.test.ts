@@ -66,7 +66,7 @@ test.each([
   const asked = { page: 0 };
   const calls: Promise<{ id: string }>[] = [];
   for (asked.page = 1; asked.page <= 3; asked.page += 1) {
-    calls.push(task.delay(asked as never), app.enqueue("page", asked));
+    calls.push(task.delay(asked as never), app.tasks.enqueue("page", asked));
   }
   const views = await Promise.all(calls.map(async (call) => app.backend.get((await call).id)));
   expect(views.map((view) => view?.input)).toEqual([1, 1, 2, 2, 3, 3].map((page) => ({ page })));

@@ -88,7 +88,7 @@ test.each<[TaskState, object]>([
   await using world = createWorld();
   const app = await world.app();
   app.createBeat().start();
-  const handle = await app.enqueue("nobody", null, { in: "5s", ...options });
+  const handle = await app.tasks.enqueue("nobody", null, { in: "5s", ...options });
   await world.clock.advance(9_000);
   await handle.reschedule({ in: 500 });
   await world.clock.advance(5_000);

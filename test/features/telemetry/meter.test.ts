@@ -75,14 +75,14 @@ test("meter: two apps of a process are not counted twice, and the second one tak
   };
   const first = await open("one");
   await using second = await open("two");
-  await second.enqueue("two");
+  await second.tasks.enqueue("two");
   const line = 'etask_tasks_enqueued_total{queue="default",task="two",how="created"}';
   expect(await meter.text()).toContain(`${line} 1\n`);
   await first.close();
   // What was counted is exported before the app has ended.
   expect(await meter.exported()).toContain(`${line} 1\n`);
-  await second.enqueue("two");
-  await second.enqueue("two");
+  await second.tasks.enqueue("two");
+  await second.tasks.enqueue("two");
   expect(await meter.text()).toMatch(/etask_tasks_enqueued_total\{.*"two".*\} [23]\n/);
 });
 
@@ -90,7 +90,7 @@ test("meter: a process stops reporting the store when another one leads, or its 
   await using meter = openMeter();
   await using world = createWorld();
   const app = await world.app([], { telemetry: otel({ meterProvider: meter.meterProvider }) });
-  await app.enqueue("waits");
+  await app.tasks.enqueue("waits");
   const beat = app.createBeat();
   beat.start();
   const told = async (name: string) =>

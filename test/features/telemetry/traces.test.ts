@@ -201,7 +201,7 @@ test("traces: the attempt's context goes on into threads, processes, agents, HTT
     methods: { headers: (_input, { headers }) => headers },
   });
   for (const { name } of [http, command, rpc, inThread, inProcess]) {
-    const handle = await app.enqueue(name, { act: "context" });
+    const handle = await app.tasks.enqueue(name, { act: "context" });
     const result = await handle.result({ timeout: HANG_MS });
     const [process] = await spans(`process ${name}`);
     const { traceId, spanId } = process?.spanContext() ?? {};

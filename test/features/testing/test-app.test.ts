@@ -138,7 +138,7 @@ describe("a test app says what to do", () => {
     expect(failure).toMatchObject({ code: "WAIT_TIMEOUT" });
     expect(String(failure)).toMatch(/Task order .*on signal approved\. Send it with task\.signal/);
     const [, waiting] = await t.enqueued();
-    await t.app.handle(waiting?.id ?? "").signal(approved);
+    await t.app.tasks.handle(waiting?.id ?? "").signal(approved);
     await t.skip();
     expect(await t.enqueued(shop)).toMatchObject([{ result: "shipped" }]);
   });
@@ -295,7 +295,7 @@ async function liveThrough(pass: (t: TestApp) => Promise<void>): Promise<Starts>
   await expires.delay(2, { expiresIn: "10m" });
   await quiet.delay(1);
   await rows.delay(1);
-  await t.app.enqueue("late", 1, { in: "61s" });
+  await t.app.tasks.enqueue("late", 1, { in: "61s" });
   await pass(t);
   return starts;
 }

@@ -36,7 +36,7 @@ describe.each([
     const dying = await world.app([order], { decorate: (store) => lagging(link.decorate(store)) });
     await world.drive(dying.createWorker().start());
     const app = await world.app([order]);
-    const task = await world.drive(app.enqueue("order", undefined));
+    const task = await world.drive(app.tasks.enqueue("order", undefined));
     await world.until(() => did.length > 0);
     await dropSessions(world);
     if (cause === "cancel") await world.drive(task.cancel());

@@ -123,27 +123,27 @@ test("debounce: one that was given back has not started; one that was made again
   await using world = createWorld();
   const app = await world.app();
   app.createBeat().start();
-  const first = await app.enqueue("index", 1, WAIT);
+  const first = await app.tasks.enqueue("index", 1, WAIT);
   await world.clock.advance(11_000);
   await (await app.broker.dequeue(first.id))?.release();
-  expect(await app.enqueue("index", 2, WAIT)).toMatchObject({ id: first.id });
+  expect(await app.tasks.enqueue("index", 2, WAIT)).toMatchObject({ id: first.id });
   await first.cancel();
   await first.retry();
-  expect(await app.enqueue("index", 3, WAIT)).toMatchObject({ created: true });
+  expect(await app.tasks.enqueue("index", 3, WAIT)).toMatchObject({ created: true });
 });
 
 test("debounce: one that nobody has started yet is moved, though it was due", async () => {
   await using world = createWorld();
   const app = await world.app();
   app.createBeat().start();
-  const first = await app.enqueue("index", 1, WAIT);
+  const first = await app.tasks.enqueue("index", 1, WAIT);
   await world.clock.advance(12_000);
   expect((await first.state()).state).toBe("pending");
-  expect(await app.enqueue("index", 2, WAIT)).toMatchObject({ id: first.id });
+  expect(await app.tasks.enqueue("index", 2, WAIT)).toMatchObject({ id: first.id });
   expect(await first.state()).toMatchObject({ state: "scheduled", input: 2 });
   await world.clock.advance(60_000);
   // Its longest wait is over: it stays ready.
-  expect(await app.enqueue("index", 3, WAIT)).toMatchObject({ id: first.id });
+  expect(await app.tasks.enqueue("index", 3, WAIT)).toMatchObject({ id: first.id });
   expect(await first.state()).toMatchObject({ state: "pending", input: 3 });
 });
 
@@ -151,9 +151,9 @@ test("debounce: the times by which it must start and end move along", async () =
   await using world = createWorld();
   const app = await world.app();
   const options = { ...WAIT, expiresIn: "15s", totalTimeout: "1m" };
-  const first = await app.enqueue("index", 1, options);
+  const first = await app.tasks.enqueue("index", 1, options);
   await world.clock.advance(4_000);
-  await app.enqueue("index", 2, options);
+  await app.tasks.enqueue("index", 2, options);
   const now = world.clock.now();
   const { dueAt, expiresAt, deadlineAt } = await first.state();
   expect(dueAt?.getTime()).toBe(now + 10_000);
@@ -174,7 +174,7 @@ test("debounce: of a hundred producers that race one creates the task, and all i
   await using world = createWorld();
   const apps = await Promise.all(Array.from({ length: 5 }, () => world.app()));
   const racing = apps.flatMap((app, a) =>
-    Array.from({ length: 20 }, (_, n) => app.enqueue("index", a * 100 + n, WAIT)),
+    Array.from({ length: 20 }, (_, n) => app.tasks.enqueue("index", a * 100 + n, WAIT)),
   );
   const handles = await world.drive(Promise.all(racing));
   expect(handles.filter(({ created }) => created)).toHaveLength(1);
@@ -211,11 +211,11 @@ test("debounce: Beat removes the keys of tasks that wait no longer, and leaves n
     const { entries } = await world.store.range({ start: "deadline/", end: "deadline/~" });
     return entries.length;
   };
-  const first = await app.enqueue("index", 1, WAIT);
+  const first = await app.tasks.enqueue("index", 1, WAIT);
   await world.clock.advance(300_000);
   expect(await keys()).toEqual(["debounce/index/a"]);
   for (let n = 0; n < 5; n += 1) {
-    const { id } = await app.enqueue("index", 2, WAIT);
+    const { id } = await app.tasks.enqueue("index", 2, WAIT);
     await world.clock.advance(20_000);
     expect(await app.broker.dequeue(id)).toBeDefined();
   }

@@ -20,33 +20,33 @@ test("throttle creates one task in a period, however it ends, and returns its ha
   await using world = createWorld();
   const app = await world.app();
   app.createBeat().start();
-  const first = await app.enqueue("ping", 1, MINUTE);
+  const first = await app.tasks.enqueue("ping", 1, MINUTE);
   expect(first).toMatchObject({ created: true, enqueued: "created" });
   expect(await first.state()).toMatchObject({ throttle: { key: "a" }, unique: undefined });
   await first.cancel();
   await world.clock.advance(59_000);
-  const late = await app.enqueue("ping", 2, MINUTE);
+  const late = await app.tasks.enqueue("ping", 2, MINUTE);
   expect(late).toMatchObject({ id: first.id, created: false, enqueued: "joined" });
   expect((await late.state()).input).toBe(1);
   await world.clock.advance(1_000);
-  const second = await app.enqueue("ping", 3, MINUTE);
+  const second = await app.tasks.enqueue("ping", 3, MINUTE);
   expect(second.created).toBe(true);
   await world.clock.advance(59_999);
-  expect(await app.enqueue("ping", 4, MINUTE)).toMatchObject({ id: second.id });
+  expect(await app.tasks.enqueue("ping", 4, MINUTE)).toMatchObject({ id: second.id });
 });
 
 test("throttle: outlives its task, and a new period needs no Beat", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const first = await app.enqueue("ping", 1, MINUTE);
+  const first = await app.tasks.enqueue("ping", 1, MINUTE);
   await app.broker.remove(first.id);
-  const joined = await app.enqueue("ping", 2, MINUTE);
+  const joined = await app.tasks.enqueue("ping", 2, MINUTE);
   expect(joined).toMatchObject({ id: first.id, created: false });
   await expect(world.drive(joined.settle({ timeout: "1m" }))).rejects.toMatchObject({
     code: "TASK_NOT_FOUND",
   });
   await world.clock.advance(60_001);
-  expect(await app.enqueue("ping", 3, MINUTE)).toMatchObject({ created: true });
+  expect(await app.tasks.enqueue("ping", 3, MINUTE)).toMatchObject({ created: true });
 });
 
 test("throttle: a definition's key follows from the input, and keys do not meet", async () => {
@@ -68,7 +68,7 @@ test("throttle: of a hundred producers that race one creates the task, in each p
   const seen = new Set<string>();
   for (let period = 0; period < 5; period += 1) {
     const racing = apps.flatMap((app) =>
-      Array.from({ length: 10 }, (_, n) => app.enqueue("ping", n, MINUTE)),
+      Array.from({ length: 10 }, (_, n) => app.tasks.enqueue("ping", n, MINUTE)),
     );
     const handles = await world.drive(Promise.all(racing));
     expect(handles.filter(({ created }) => created)).toHaveLength(1);
@@ -82,11 +82,11 @@ test("throttle: of a hundred producers that race one creates the task, in each p
 test("throttle: Beat removes a key when its period is over, and no other one", async () => {
   await using world = createWorld();
   const app = await world.app();
-  await app.enqueue("ping", 1, MINUTE);
-  await app.enqueue("ping", 1, { throttle: { key: "b", per: "10m" } });
+  await app.tasks.enqueue("ping", 1, MINUTE);
+  await app.tasks.enqueue("ping", 1, { throttle: { key: "b", per: "10m" } });
   await world.clock.advance(60_000);
   // The period that follows began before a Beat saw the end of this one.
-  await app.enqueue("ping", 2, MINUTE);
+  await app.tasks.enqueue("ping", 2, MINUTE);
   app.createBeat().start();
   await world.clock.advance(5_000);
   expect((await claims(world)).filter((key) => key.startsWith("throttle/"))).toEqual([
@@ -121,16 +121,19 @@ test("throttle: a damaged key is reported, looked at once, and the next task's",
     "throttle/ping/a",
     "unique/ping/a",
   ]);
-  expect(await app.enqueue("ping", 1, MINUTE)).toMatchObject({ created: true });
-  expect(await app.enqueue("ping", 1, { unique: "a" })).toMatchObject({ created: true });
+  expect(await app.tasks.enqueue("ping", 1, MINUTE)).toMatchObject({ created: true });
+  expect(await app.tasks.enqueue("ping", 1, { unique: "a" })).toMatchObject({ created: true });
 });
 
 test("throttle: a retry by hand is no new task", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const first = await app.enqueue("ping", 1, MINUTE);
+  const first = await app.tasks.enqueue("ping", 1, MINUTE);
   await first.cancel();
   await first.retry();
   expect((await first.state()).state).toBe("pending");
-  expect(await app.enqueue("ping", 1, MINUTE)).toMatchObject({ id: first.id, created: false });
+  expect(await app.tasks.enqueue("ping", 1, MINUTE)).toMatchObject({
+    id: first.id,
+    created: false,
+  });
 });

@@ -61,14 +61,14 @@ test("unique: a waiting task that a more urgent call joins goes before others", 
     { unique: "later", in: "1h" },
   ] as const;
   for (const claim of calls) {
-    const first = await app.enqueue("scan", 1, { ...claim, priority: 2 });
+    const first = await app.tasks.enqueue("scan", 1, { ...claim, priority: 2 });
     const before = await app.tasks.get(first.id);
     for (const [priority, expected] of [
       [7, 7],
       [3, 7],
       [9, 9],
     ]) {
-      const joined = await app.enqueue("scan", 1, { ...claim, priority } as never);
+      const joined = await app.tasks.enqueue("scan", 1, { ...claim, priority } as never);
       expect(joined).toMatchObject({ id: first.id, created: false });
       expect(await priorityOf(first.id)).toBe(expected);
     }
@@ -76,9 +76,9 @@ test("unique: a waiting task that a more urgent call joins goes before others", 
     if ("in" in claim) continue;
     await world.clock.advance(60_000);
   }
-  const running = await app.enqueue("scan", 1, { unique: "running" });
+  const running = await app.tasks.enqueue("scan", 1, { unique: "running" });
   const attempt = await app.broker.dequeue(running.id);
-  await app.enqueue("scan", 1, { unique: "running", priority: 9 });
+  await app.tasks.enqueue("scan", 1, { unique: "running", priority: 9 });
   expect(await priorityOf(running.id)).toBe(5);
   await attempt?.fail(new Error("no"));
   expect(findings(world)).toEqual([]);
@@ -110,7 +110,7 @@ test("unique: a definition's key follows from the input, and an enqueue's goes b
   const app = await world.app([scan]);
   const first = await scan.delay({ disk: "sdb" });
   expect(await scan.delay({ disk: "sdb" })).toMatchObject({ id: first.id, created: false });
-  expect(await app.enqueue("scan", { disk: "sdb" })).toMatchObject({ id: first.id });
+  expect(await app.tasks.enqueue("scan", { disk: "sdb" })).toMatchObject({ id: first.id });
   expect(await scan.delay({ disk: "sdc" })).toMatchObject({ created: true });
   expect(await scan.delay({ disk: "sdb" }, { unique: "other" })).toMatchObject({ created: true });
   await expect(scan.delay({ disk: "" })).rejects.toThrow(/^unique must be a string/);
@@ -118,7 +118,7 @@ test("unique: a definition's key follows from the input, and an enqueue's goes b
 
 /** Each way in which a unique task ends or goes, and what it takes to get there. */
 const ends: [string, (world: World, app: App, id: string) => Promise<unknown>][] = [
-  ["was cancelled while it waited", (_world, app, id) => app.broker.cancel(id)],
+  ["was cancelled while it waited", (_world, app, id) => app.tasks.cancel(id)],
   ["was removed while it waited", (_world, app, id) => app.broker.remove(id)],
   ["was purged", (_world, { queues }) => queues.purge("default", { confirm: "default" })],
   ["was not started in time", ({ clock }) => clock.advance(61_000)],
@@ -131,7 +131,7 @@ const ends: [string, (world: World, app: App, id: string) => Promise<unknown>][]
     "was cancelled by force",
     async (world, app, id) => {
       const taken = await app.broker.dequeue(id);
-      await app.broker.cancel(id, { grace: "1s" });
+      await app.tasks.cancel(id, { grace: "1s" });
       await world.clock.advance(20_000);
       await taken?.release().catch(() => {});
     },
@@ -142,11 +142,11 @@ test.each(ends)("unique: the key of a task that %s is free at once", async (_how
   await using world = createWorld();
   const app = await world.app();
   app.createBeat().start();
-  const first = await app.enqueue("scan", 1, { ...KEY, expiresIn: "1m" });
+  const first = await app.tasks.enqueue("scan", 1, { ...KEY, expiresIn: "1m" });
   expect(await keys(world, "unique/")).toEqual(["unique/scan/sdb"]);
   await end(world, app, first.id);
   expect(await keys(world, "unique/")).toEqual([]);
-  expect(await app.enqueue("scan", 1, KEY)).toMatchObject({ created: true });
+  expect(await app.tasks.enqueue("scan", 1, KEY)).toMatchObject({ created: true });
   expect(findings(world)).toEqual([]);
 });
 
@@ -216,12 +216,12 @@ test("of a hundred producers that race one creates the task, at every turn", asy
   const apps = await Promise.all(Array.from({ length: 10 }, () => world.app()));
   for (let iteration = 0; iteration < 5; iteration += 1) {
     const racing = apps.flatMap((app) =>
-      Array.from({ length: 10 }, (_, n) => app.enqueue("scan", n, KEY)),
+      Array.from({ length: 10 }, (_, n) => app.tasks.enqueue("scan", n, KEY)),
     );
     const handles = await world.drive(Promise.all(racing));
     expect(handles.filter(({ created }) => created)).toHaveLength(1);
     expect(new Set(handles.map(({ id }) => id)).size).toBe(1);
-    await apps[iteration]?.broker.cancel(handles[0]?.id ?? "");
+    await apps[iteration]?.tasks.cancel(handles[0]?.id ?? "");
   }
   expect(findings(world)).toEqual([]);
 });
@@ -229,24 +229,24 @@ test("of a hundred producers that race one creates the task, at every turn", asy
 test("a key whose task somebody deleted by hand is not lost", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const first = await app.enqueue("scan", 1, KEY);
+  const first = await app.tasks.enqueue("scan", 1, KEY);
   const { entries } = await world.store.range(taskRange(first.id));
   await world.store.commit([{ guards: [], writes: entries.map(({ key }) => del(key)) }]);
-  const second = await app.enqueue("scan", 1, KEY);
+  const second = await app.tasks.enqueue("scan", 1, KEY);
   expect(second.created).toBe(true);
   await world.store.commit([
     { guards: [], writes: [put("unique/scan/damaged", encodeRecord({ id: 7 }))] },
   ]);
-  expect((await app.enqueue("scan", 1, { unique: "damaged" })).created).toBe(true);
-  expect(await app.enqueue("scan", 1, KEY)).toMatchObject({ id: second.id, created: false });
+  expect((await app.tasks.enqueue("scan", 1, { unique: "damaged" })).created).toBe(true);
+  expect(await app.tasks.enqueue("scan", 1, KEY)).toMatchObject({ id: second.id, created: false });
 });
 
 test("unique: an id that exists and a key that is taken are both joined", async () => {
   await using world = createWorld();
   const app = await world.app();
-  await app.enqueue("scan", 1, { ...KEY, id: "a" });
-  expect(await app.enqueue("scan", 1, { ...KEY, id: "b" })).toMatchObject({ id: "a" });
-  expect(await app.enqueue("scan", 1, { unique: "other", id: "a" })).toMatchObject({
+  await app.tasks.enqueue("scan", 1, { ...KEY, id: "a" });
+  expect(await app.tasks.enqueue("scan", 1, { ...KEY, id: "b" })).toMatchObject({ id: "a" });
+  expect(await app.tasks.enqueue("scan", 1, { unique: "other", id: "a" })).toMatchObject({
     id: "a",
     created: false,
   });
@@ -297,25 +297,25 @@ test("unique: a delayMany whose answers are lost resumes without a second task",
 test("unique: while the store accepts no new task, that is what is said", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const first = await app.enqueue("scan", 1, KEY);
+  const first = await app.tasks.enqueue("scan", 1, KEY);
   await world.store.commit([{ guards: [], writes: [put("beat/admission", encodeRecord({}))] }]);
-  expect(await app.enqueue("scan", 1, KEY)).toMatchObject({ id: first.id, created: false });
-  const refused = app.enqueue("scan", 1, { unique: "other" });
+  expect(await app.tasks.enqueue("scan", 1, KEY)).toMatchObject({ id: first.id, created: false });
+  const refused = app.tasks.enqueue("scan", 1, { unique: "other" });
   await expect(refused).rejects.toMatchObject({ code: "STORE_NEARLY_FULL" });
 });
 
 test("retry: a unique task takes its key again, or says who has it", async () => {
   await using world = createWorld();
   const app = await world.app();
-  const first = await app.enqueue("scan", 1, KEY);
+  const first = await app.tasks.enqueue("scan", 1, KEY);
   await first.cancel();
-  const second = await app.enqueue("scan", 2, KEY);
+  const second = await app.tasks.enqueue("scan", 2, KEY);
   const refused = first.retry();
   await expect(refused).rejects.toMatchObject({ code: "TASK_NOT_UNIQUE", holder: second.id });
   expect((await first.state()).state).toBe("cancelled");
   await second.cancel();
   await first.retry();
-  expect(await app.enqueue("scan", 3, KEY)).toMatchObject({ id: first.id, created: false });
+  expect(await app.tasks.enqueue("scan", 3, KEY)).toMatchObject({ id: first.id, created: false });
   await expect(second.retry()).rejects.toMatchObject({ holder: first.id });
   expect(findings(world)).toEqual([]);
 });
@@ -324,13 +324,13 @@ test("retryMany: of failed tasks with one key one runs once more, the others are
   await using world = createWorld();
   const app = await world.app();
   for (let n = 0; n < 5; n += 1) {
-    const { id } = await app.enqueue("scan", n, KEY);
+    const { id } = await app.tasks.enqueue("scan", n, KEY);
     await (await app.broker.dequeue(id))?.fail(new Error("no"));
   }
-  const last = await app.enqueue("scan", 5, { unique: "last" });
+  const last = await app.tasks.enqueue("scan", 5, { unique: "last" });
   await (await app.broker.dequeue(last.id))?.fail(new Error("no"));
   // One that is skipped takes nobody's place within the limit.
-  const report = await world.drive(app.broker.retryMany({ limit: 2 }));
+  const report = await world.drive(app.tasks.retryMany({ limit: 2 }));
   expect(report).toMatchObject({ retried: 2, skipped: 4 });
   expect(await keys(world, "unique/")).toEqual(["unique/scan/last", "unique/scan/sdb"]);
   expect(findings(world)).toEqual([]);
@@ -342,7 +342,7 @@ test("schedules: a run whose key is taken is left out, whoever has the key", asy
   using skips = noteEvents("etask:schedule:skipped");
   await app.schedules.create("s", { task: "scan", every: "10s", overlap: "allow", ...KEY });
   bundle.tick();
-  const other = await app.enqueue("scan", 1, KEY);
+  const other = await app.tasks.enqueue("scan", 1, KEY);
   await world.clock.advance(25_000);
   expect(bundle.ticked("s")).toEqual([]);
   expect(skips.seen.map(({ why }) => why)).toEqual(["unique", "unique"]);
@@ -351,7 +351,7 @@ test("schedules: a run whose key is taken is left out, whoever has the key", asy
   await world.clock.advance(20_000);
   expect(bundle.ticked("s")).toEqual([30]);
   expect(await app.schedules.get("s")).toMatchObject({ unique: "sdb", fired: 1, skipped: 3 });
-  await app.broker.cancel(bundle.idAt("s", 30));
+  await app.tasks.cancel(bundle.idAt("s", 30));
   expect(await app.schedules.trigger("s")).toMatchObject({ created: true });
 });
 

@@ -83,10 +83,10 @@ async function startLateTake(world: World) {
 }
 
 test.each<[string, (app: App) => Promise<unknown>, string[]]>([
-  ["an edit", ({ broker }) => broker.edit("a", "new"), ["new"]],
-  ["a later start", ({ broker }) => broker.reschedule("a", { in: "1h" }), []],
+  ["an edit", ({ tasks }) => tasks.handle("a").edit("new"), ["new"]],
+  ["a later start", ({ tasks }) => tasks.handle("a").reschedule({ in: "1h" }), []],
   ["a move to another queue", ({ broker }) => broker.update("a", { queue: "other" }), []],
-  ["a cancel", ({ broker }) => broker.cancel("a"), []],
+  ["a cancel", ({ tasks }) => tasks.cancel("a"), []],
   ["a removal", ({ broker }) => broker.remove("a"), []],
 ])("a take that arrives late does not override %s", async (_, change, inputs) => {
   await using world = createWorld();

@@ -54,14 +54,14 @@ test("free slots: what a queue or a limit does not allow is told, the first of i
   const { task, calls } = defineHeldTask<number>("held");
   const app = await world.app([task]);
   const obstacles = await obstaclesOf(world);
-  await app.queues.configure("default", { concurrency: 1 });
+  await app.queues.set("default", { concurrency: 1 });
   await app.createWorker({ concurrency: 4 }).start();
   await task.delayMany([1, 2]);
   const code = async () => (await obstacles())[0]?.code;
   await world.until(async () => (await code()) === "queue-limit");
   await app.queues.pause("default");
   await world.until(async () => (await code()) === "paused");
-  await app.queues.configure("default", { concurrency: null });
+  await app.queues.set("default", { concurrency: null });
   await app.queues.resume("default");
   await world.until(() => calls.length === 2);
   await world.until(async () => (await code()) === undefined);

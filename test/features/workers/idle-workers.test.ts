@@ -33,7 +33,7 @@ test("worker: idle ones read less than once a second, and soon find what a full 
 
   for (let round = 0; round < 10; round += 1) {
     const tasks = await Promise.all(
-      QUEUES.map((queue, n) => full.enqueue("t", n, { queue, id: `${round}/${n}` })),
+      QUEUES.map((queue, n) => full.tasks.enqueue("t", n, { queue, id: `${round}/${n}` })),
     );
     await world.clock.advance(2_600);
     const states = await Promise.all(tasks.map((task) => task.state()));

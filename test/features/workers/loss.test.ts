@@ -87,7 +87,7 @@ test("all of a vanished worker's tasks are back at once, at their places, for ot
   await first.start();
   const producer = await world.app();
   const ids = Array.from({ length: 100 }, (_, n) => `t/${String(n).padStart(3, "0")}`);
-  for (const [n, id] of ids.entries()) await producer.enqueue("t", { n }, { id });
+  for (const [n, id] of ids.entries()) await producer.tasks.enqueue("t", { n }, { id });
   await world.until(() => held.calls.length === 100);
   // Not one that takes: what is put back can be seen to wait.
   const bystander = (await world.app([defineQuickTask("other")])).createWorker();
@@ -113,7 +113,7 @@ test("rescue: a task that its worker had taken twice is found in two hands and p
   });
   const first = (await world.app([task])).createWorker({ concurrency: 2, leaseTtl: "5s" });
   const producer = await world.app();
-  await Promise.all(["a", "b"].map((id) => producer.enqueue("held", id, { id })));
+  await Promise.all(["a", "b"].map((id) => producer.tasks.enqueue("held", id, { id })));
   await first.start();
   await world.until(() => calls.length === 2);
   calls.find(({ input }) => input === "b")?.end.reject(new Error("first"));
@@ -131,7 +131,7 @@ test("rescue: nothing of a live worker is touched, whoever starts and audits", a
   await using world = createWorld();
   const { task, calls } = defineHeldTask<number>("held");
   await (await world.app([task])).createWorker({ concurrency: 10 }).start();
-  await (await world.app()).enqueue("held", 1);
+  await (await world.app()).tasks.enqueue("held", 1);
   await world.until(() => calls.length === 1);
   using rescued = noteEvents("etask:task:rescued");
   const { app, store } = await troubledApp(world, [defineQuickTask("other")]);
@@ -221,7 +221,7 @@ test("rescue: a task whose spec is gone fails, so that it does not run for ever"
   const { task, calls } = defineHeldTask<number>("held");
   const first = (await world.app([task])).createWorker({ leaseTtl: "5s" });
   await first.start();
-  await (await world.app()).enqueue("held", 1, { id: "a" });
+  await (await world.app()).tasks.enqueue("held", 1, { id: "a" });
   await world.until(() => calls.length === 1);
   await world.store.commit([{ guards: [], writes: [del(taskKey("a", "spec"))] }]);
   using rescued = noteEvents("etask:task:rescued");
@@ -239,7 +239,7 @@ test("rescue: a damaged hand or state does not keep the others from being rescue
   await first.start();
   const producer = await world.app();
   for (const id of ["a", "b", "c"]) {
-    await producer.enqueue("held", 1, { id });
+    await producer.tasks.enqueue("held", 1, { id });
     await world.until(() => calls.some(({ ctx }) => ctx.id === id));
   }
   const [inFlight] = (await world.store.range(inFlightRange())).entries;

@@ -76,7 +76,7 @@ test.each([
   const { work, ran, app } = await start(world, silent);
   await expect(work.delay(0, { id: "t" })).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
   await work.delay(0, { id: "t" });
-  await world.drive(app.handle("t").result());
+  await world.drive(app.tasks.handle("t").result());
   await world.clock.advance(60_000);
   expect(ran).toEqual(["t"]);
   // Its slot is free again.
@@ -104,7 +104,7 @@ test("new tasks: a worker that stops meanwhile still runs the one that it takes"
   const handle = await world.drive(work.delay(100, { id: "t" }));
   await world.drive(stopped ?? Promise.resolve());
   expect(ran).toEqual(["t"]);
-  expect((await app.handle(handle.id).state()).state).toBe("succeeded");
+  expect((await app.tasks.handle(handle.id).state()).state).toBe("succeeded");
 });
 
 test("new tasks: the caller has its handle before the handler starts", async () => {
@@ -134,7 +134,7 @@ test("new tasks: none passes those in a shard that has not been read yet", async
   const ran: string[] = [];
   const work = defineTask({ name: "work", run: (_: undefined, { id }) => void ran.push(id) });
   const producer = await world.app([], { beat: false });
-  await producer.enqueue("work", undefined, { id: "urgent", priority: 9 });
+  await producer.tasks.enqueue("work", undefined, { id: "urgent", priority: 9 });
   const slow = shardPrefix("default", shardOf("urgent"));
   class SlowShard extends PassingStore {
     override async range(range: KeyRange, options?: RangeOptions) {
@@ -161,7 +161,7 @@ test.each([
   await Promise.all([app.createWorker({ queues: ["default", "mail"] }).start(), rival.start()]);
   const isQueued = async (id: string) => {
     await world.clock.advance(1_000);
-    await world.drive((await app.enqueue("work", undefined, { id })).result());
+    await world.drive((await app.tasks.enqueue("work", undefined, { id })).result());
     const keys = store.commits.map(writtenKeys).find((each) => each.includes(`task/${id}#spec`));
     return keys?.some((key) => key.startsWith("ready/"));
   };

@@ -258,8 +258,8 @@ test("close: a handler that is waited for can still hand over other tasks, and w
   await world.drive(close);
   await expect(next.delay({ n: 2 })).rejects.toMatchObject({ code: "TASK_UNBOUND" });
   const later = await world.app();
-  expect(await later.handle(held.id).state()).toMatchObject({ state: "succeeded" });
-  expect(await later.handle(handle.id).state()).toMatchObject({ state: "cancelled" });
+  expect(await later.tasks.handle(held.id).state()).toMatchObject({ state: "succeeded" });
+  expect(await later.tasks.handle(handle.id).state()).toMatchObject({ state: "cancelled" });
 });
 
 test("a worker that takes tasks more than 20 s after SIGTERM warns once", async () => {

@@ -77,11 +77,11 @@ test("outage: every loop survives it, and what was enqueued meanwhile runs after
   const { app, store } = await troubledApp(world, [quick, failing]);
   const producer = await world.app();
   await app.createWorker({ leaseTtl: "10s" }).start();
-  const retried = await producer.enqueue("failing", 1);
+  const retried = await producer.tasks.enqueue("failing", 1);
   await world.until(async () => (await retried.state()).state === "scheduled");
   for (const awayMs of [500, 5_000, 60_000, 300_000]) {
     store.away = true;
-    const meanwhile = await producer.enqueue("quick", { n: awayMs });
+    const meanwhile = await producer.tasks.enqueue("quick", { n: awayMs });
     await world.clock.advance(awayMs);
     expect((await meanwhile.state()).state).toBe("pending");
     store.away = false;
@@ -138,7 +138,7 @@ test("outage: a large task whose spec cannot be read for a while does not fail f
     return undefined;
   };
   const producer = await world.app();
-  const handle = await producer.enqueue("large", "x".repeat(20_000));
+  const handle = await producer.tasks.enqueue("large", "x".repeat(20_000));
   // The take lands, and then the store is gone.
   await world.until(() => taken.seen.length === 1);
   await world.clock.advance(30_000);
@@ -177,7 +177,7 @@ test("lost replies: takes and outcomes whose answers are lost are resolved, none
   };
   const producer = await world.app();
   const inputs = Array.from({ length: 200 }, (_, n) => n);
-  const handles = await Promise.all(inputs.map((n) => producer.enqueue("t", n)));
+  const handles = await Promise.all(inputs.map((n) => producer.tasks.enqueue("t", n)));
   expect(await world.drive(Promise.all(handles.map((h) => h.result())))).toEqual(inputs);
   expect([...starts.values()].every((count) => count === 1)).toBe(true);
   expect(starts.size).toBe(200);
@@ -257,7 +257,7 @@ test("history lost: a worker whose watches lost theirs goes on", async () => {
   using relisted = noteEvents("etask:watch:relisted");
   for (let round = 0; round < 3; round += 1) {
     store.away = true;
-    const handles = [1, 2, 3].map((n) => producer.enqueue("quick", { n }));
+    const handles = [1, 2, 3].map((n) => producer.tasks.enqueue("quick", { n }));
     const all = await Promise.all(handles);
     world.storage.compact(world.storage.revision);
     store.away = false;

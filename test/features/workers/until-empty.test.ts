@@ -118,7 +118,7 @@ test("until empty: a task that arrives around the exit is finished or left untou
     let count = 0;
     store.range = async (...args) => {
       const page = await range(...args);
-      if (count++ === reads) void app.enqueue("a", 1, { id: "late" });
+      if (count++ === reads) void app.tasks.enqueue("a", 1, { id: "late" });
       return page;
     };
     await world.drive(worker.runUntilEmpty());

@@ -288,7 +288,7 @@ test("awake: a handler that waits for a step counts as running, but not as a use
   expect((await app.workers.list()).items).toMatchObject([{ running: 1, awake: 1 }]);
   // The worker does not hear of this one, so it stays in its queue.
   store.late = shardPrefix("default", shardOf("next"));
-  await (await world.app([], { beat: false })).enqueue("flow", undefined, { id: "next" });
+  await (await world.app([], { beat: false })).tasks.enqueue("flow", undefined, { id: "next" });
   const { state, reasons } = await app.tasks.why("next");
   expect(state).toBe("pending");
   expect(reasons.map(({ code }) => code)).not.toContain("places-taken");

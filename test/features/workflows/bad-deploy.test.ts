@@ -137,7 +137,7 @@ test("bad deploy: a step's failure that is no longer caught fails the workflow",
       },
     });
   await using t = await testApp({ tasks: [version(true)], logger: false });
-  const handle = await t.app.enqueue("task", undefined);
+  const handle = await t.app.tasks.enqueue("task", undefined);
   await t.skip("1s");
   await t.restart({ tasks: [version(false)] });
   expect(await t.until(handle.settle())).toMatchObject({ state: "failed" });

@@ -45,7 +45,7 @@ test.each([0, 1])("a workflow learns that child %i fails as it falls asleep", as
   await world.clock.advance(500);
   held.store.before("task/w#state", () => {
     child.calls.find(({ input }) => input === index)?.end.reject(new FinalError("Sold out."));
-    return app.handle(`w/c${index}`).settle();
+    return app.tasks.handle(`w/c${index}`).settle();
   });
   await world.clock.advance(3_000);
   expect(held.store.wasOvertaken).toBe(true);

@@ -8,7 +8,7 @@ import { createWorld, type World } from "../../support/world.ts";
 async function runOnMortals(world: World, tasks: readonly BaseTask[], due: () => boolean) {
   const producer = await world.app(tasks);
   producer.createBeat().start();
-  const handle = await producer.enqueue(tasks[0]?.name ?? "", undefined, { id: "flow" });
+  const handle = await producer.tasks.enqueue(tasks[0]?.name ?? "", undefined, { id: "flow" });
   const ended = async () => ["failed", "succeeded"].includes((await handle.state()).state);
   let killed = 0;
   for (; ; killed += 1) {

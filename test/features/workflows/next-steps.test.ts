@@ -95,7 +95,7 @@ test.each([
     await world.clock.advance(1_000);
     held.store.before(`task/t/${slow}#state`, () => {
       parts[fast].calls[0]?.end.resolve(fast);
-      return app.handle(`t/${fast}`).settle();
+      return app.tasks.handle(`t/${fast}`).settle();
     });
     parts[slow].calls[0]?.end.resolve(slow);
     await world.clock.advance(3_000);

@@ -110,7 +110,7 @@ test("numbered steps: a replay names the use that the code leaves out", async ()
     });
   const app = await world.app([flowOf(3)]);
   await app.createWorker({ awake: 0 }).start();
-  await app.enqueue("flow", undefined, { id: "f" });
+  await app.tasks.enqueue("flow", undefined, { id: "f" });
   await world.clock.advance("1m");
   expect(await world.drive(app.tasks.replay())).toMatchObject({ checked: 1, affected: 0 });
   const changed = await world.app([flowOf(2)]);

@@ -89,7 +89,10 @@ test.each([
   const { sent, tasks } = define(world);
   const app = await world.app(tasks);
   await app.createWorker({ concurrency: 5 }).start();
-  const handle = await app.enqueue(name, name === "send" ? 0 : undefined, { id: "x", ...options });
+  const handle = await app.tasks.enqueue(name, name === "send" ? 0 : undefined, {
+    id: "x",
+    ...options,
+  });
   await world.until(() => name === "bounce" || sent.length > 0);
   await end?.(app);
   await world.drive(handle.settle());
@@ -105,7 +108,7 @@ async function sendWithoutBeat(world: World, levels: number) {
   const { sent, tasks } = define(world);
   const app = await world.app(tasks, { beat: false });
   await app.createWorker({ concurrency: 5 }).start();
-  const handle = await app.enqueue("send", levels, { id: "x" });
+  const handle = await app.tasks.enqueue("send", levels, { id: "x" });
   await world.until(() => sent.length > 0);
   return { sent, app, handle };
 }
@@ -125,7 +128,7 @@ test("over: what runs is told to stop before the others are cancelled", async ()
   const { sent, tasks } = define(world);
   const app = await world.app(tasks);
   await app.createWorker({ concurrency: 5 }).start();
-  const handle = await app.enqueue("send", 0, { id: "x" });
+  const handle = await app.tasks.enqueue("send", 0, { id: "x" });
   await world.until(() => sent.length > 0);
   await handle.cancel();
   await world.until(async () => (await open(app, "x/")) === 0);
@@ -144,7 +147,7 @@ test("over: what is retried right after its cancel goes on, nothing lost and not
   const { sent, tasks } = define(world);
   const app = await world.app(tasks);
   await app.createWorker({ concurrency: 5 }).start();
-  const handle = await app.enqueue("send", 1, { id: "x" });
+  const handle = await app.tasks.enqueue("send", 1, { id: "x" });
   await world.until(() => sent.length > 0);
   await handle.cancel();
   await world.drive(handle.settle());
@@ -159,7 +162,7 @@ test("over: other tasks need not wait until all steps are cancelled", async () =
   const app = await world.app(tasks, { beat: false });
   const worker = app.createWorker({ concurrency: 2 });
   await worker.start();
-  const handle = await app.enqueue("send", 0, { id: "x", priority: 9 });
+  const handle = await app.tasks.enqueue("send", 0, { id: "x", priority: 9 });
   await world.until(() => sent.length > 0);
   await handle.cancel();
   const other = await mail.delay(1_000, { priority: 0 });
@@ -176,7 +179,7 @@ test("over: the next Beat goes on where one has stopped", async () => {
   const app = await world.app(tasks, { beat: false });
   const worker = app.createWorker({ concurrency: 5 });
   await worker.start();
-  const handle = await app.enqueue("send", 0, { id: "x" });
+  const handle = await app.tasks.enqueue("send", 0, { id: "x" });
   await world.until(() => sent.length > 0);
   await world.drive(worker.stop());
   await handle.cancel();
@@ -207,7 +210,7 @@ test("over: nobody takes such a step by hand, and why says what has ended", asyn
   const app = await world.app(tasks, { beat: false });
   const worker = app.createWorker({ concurrency: 1 });
   await worker.start();
-  const handle = await app.enqueue("send", 0, { id: "x" });
+  const handle = await app.tasks.enqueue("send", 0, { id: "x" });
   await world.until(async () => (await open(app, "x/")) === COUNT);
   await world.drive(worker.stop());
   await handle.cancel();
@@ -225,7 +228,7 @@ test("over: it holds for a task that an older version has ended, and not for one
   const app = await world.app(tasks, { beat: false });
   const worker = app.createWorker({ concurrency: 5 });
   await worker.start();
-  const handle = await app.enqueue("send", 0, { id: "x" });
+  const handle = await app.tasks.enqueue("send", 0, { id: "x" });
   await world.until(() => sent.length > 0);
   await world.drive(worker.stop());
   await handle.cancel();
@@ -248,7 +251,7 @@ test("over: nothing of it is left when a task is removed", async () => {
   const { sent, tasks } = define(world);
   const app = await world.app(tasks);
   await app.createWorker({ concurrency: 5 }).start();
-  const handle = await app.enqueue("send", 1, { id: "x" });
+  const handle = await app.tasks.enqueue("send", 1, { id: "x" });
   await world.until(() => sent.length > 0);
   await handle.cancel();
   await world.until(async () => (await open(app, "x/")) === 0);

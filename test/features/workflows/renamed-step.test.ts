@@ -44,7 +44,9 @@ async function incident(options: Pick<AppOptions, "codec"> = {}) {
     stop = () => worker.stop();
     const place = async (count: number) => {
       const ids = Array.from({ length: count }, (_, index) => `${release}-${index}`);
-      await world.drive(Promise.all(ids.map((id) => app.enqueue("order", undefined, { id }))));
+      await world.drive(
+        Promise.all(ids.map((id) => app.tasks.enqueue("order", undefined, { id }))),
+      );
       await world.clock.advance("2m");
       return ids;
     };

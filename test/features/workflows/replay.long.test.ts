@@ -39,7 +39,7 @@ test("replay: whatever a program waits for, each call of it decides as the one b
     const awake = chance.pick([0, 0, 100, "1s", "5s", "1h"]);
     await app.createWorker({ concurrency: 4, awake }).start();
     const input: FlowInput = { n: seed, moves: [], stages: planStages(chance, { crowd: 0 }) };
-    const handle = await app.enqueue("flow", input, { id: "f" });
+    const handle = await app.tasks.enqueue("flow", input, { id: "f" });
     let ended = false;
     const end = handle.settle().then(() => {
       ended = true;

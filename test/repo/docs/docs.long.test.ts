@@ -1,21 +1,24 @@
-import { copyFile, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { CommanderError } from "commander";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { allCommands, within } from "../../features/cli/within.ts";
-import { HANG_MS } from "../../support/hang.ts";
-import { FRAMEWORKS, WEB_APP } from "../frameworks/sections.ts";
-import { textOf } from "../tidy/files.ts";
-import { commandsOf, type Told, wordsOf } from "./commands.ts";
-import { ASSISTANT_GUIDE, type Block, ORM_GUIDES, readPages } from "./pages.ts";
+import { within } from "../../features/cli/within.ts";
+import { wordsOf } from "./commands.ts";
+import {
+  complaintsAboutCommands,
+  expectProgramsToEnd,
+  expectTestsToPass,
+  GETTING_STARTED,
+  run,
+  WATCHING,
+  writeManual,
+} from "./manual-project.ts";
+import { type Block, readPages } from "./pages.ts";
 import { type Project, writeProject } from "./project.ts";
-import { SESSION_MS_MAX, start, typeAll } from "./terminal.ts";
+import { SESSION_MS_MAX, typeAll } from "./terminal.ts";
 
 // What the documentation shows is true: its programs compile and run, its commands exist, and they
 // say what it says. test/features/cli/first-hour.long.test.ts follows the first pages.
 
-const GETTING_STARTED = "docs/guides/getting-started.md";
-const WATCHING = "docs/guides/managing-tasks.md";
 const FLEET = "docs/guides/fleet.md";
 
 const ENQUEUE = `npx etask enqueue file.copy --input '{"parts":2}' --id-prefix copy/`;
@@ -29,22 +32,11 @@ const SESSIONS = {
   "docs/guides/scheduling.md": ["$ etask schedules create bad", "$ etask schedules create nightly"],
 };
 
-/** What programs have in them that do not run by themselves. */
-const NOT_ALONE = [
-  / from "(vitest|node:test)";/, // A test runner runs them,
-  /(?<!ctx)\.(run|listen)\(/, // They serve until they are stopped,
-  /"(https?|etcds?|postgres):|\.(pem|proto)"/, // or need hosts or files of their reader.
-];
-
 const pages = readPages();
 let project: Project;
 
 beforeAll(async () => {
-  // Other tests install the libraries that these pages need, and run them.
-  const elsewhere = [FRAMEWORKS, WEB_APP, ASSISTANT_GUIDE, ...ORM_GUIDES];
-  project = await writeProject(pages.filter(({ path }) => !elsewhere.includes(path)));
-  const tasksOf = (page: string) => join(project.folder, page, "tasks.ts");
-  await copyFile(tasksOf(GETTING_STARTED), tasksOf(WATCHING));
+  project = await writeManual(pages);
 });
 
 afterAll(() => project?.[Symbol.asyncDispose]());
@@ -53,23 +45,11 @@ function blocksOf(path: string): readonly Block[] {
   return pages.find((page) => page.path === path)?.blocks ?? [];
 }
 
-/** Runs a program in the project to its end. */
-async function run(
-  words: readonly string[],
-  env = {},
-  folder = project.folder,
-): Promise<{ code: unknown; said: string }> {
-  const { lines, ended } = start(words, folder, env);
-  let said = "";
-  for await (const line of lines) said += `${line}\n`;
-  return { code: await ended, said };
-}
-
 test(
   "docs: all TypeScript compiles",
   async () => {
     // An error names the page, the block, and the line of the page.
-    expect(await run(["tsc", "-p", "."])).toEqual({ code: 0, said: "" });
+    expect(await run(["tsc", "-p", "."], project.folder)).toEqual({ code: 0, said: "" });
   },
   SESSION_MS_MAX,
 );
@@ -77,21 +57,7 @@ test(
 test(
   "docs: programs that need nothing else run to their end",
   async () => {
-    const alone = project.programs.filter(
-      ({ page, text }) =>
-        page !== GETTING_STARTED &&
-        !text.includes("// follow.ts") &&
-        !NOT_ALONE.some((pattern) => pattern.test(text)),
-    );
-    const paths = alone.map(({ path }) => `./${path}`);
-    const all = `for (const path of ${JSON.stringify(paths)}) {
-      console.log(path);
-      await import(path);
-    }`;
-    await writeFile(join(project.folder, "all.mjs"), all);
-    const env = { ETASK_STORE: "memory:", ETASK_KEY: Buffer.alloc(32, 1).toString("base64") };
-    const { code, said } = await run(["tsx", "all.mjs"], env);
-    expect(code, said).toBe(0);
+    await expectProgramsToEnd(project);
   },
   SESSION_MS_MAX,
 );
@@ -107,7 +73,7 @@ test("docs: node --test passes in the project of the first page", async () => {
   }
   const command = blocksOf(path).find(({ text }) => /^node .*--test /.test(text));
   const [words = []] = wordsOf(command?.text ?? "");
-  const { code, said } = await run(words, {}, folder);
+  const { code, said } = await run(words, folder);
   expect(code, said).toBe(0);
   expect(said).toMatch(/ pass 1$/m);
 });
@@ -115,14 +81,7 @@ test("docs: node --test passes in the project of the first page", async () => {
 test(
   "docs: tests pass",
   async () => {
-    // What a project has installed is not compiled once more for its tests.
-    const config = `export default { test: { server: { deps: { external: [/\\/dist\\//] } } } }`;
-    await writeFile(join(project.folder, "vitest.config.mjs"), config);
-    // On a busy machine, the default of 5 s is too short.
-    const { code, said } = await run(["vitest", "run", "--no-color", `--testTimeout=${HANG_MS}`]);
-    expect(code, said).toBe(0);
-    const tests = project.programs.filter(({ text }) => / from "vitest";/.test(text));
-    expect(said).toMatch(new RegExp(`Test Files +${tests.length} passed`));
+    await expectTestsToPass(project);
   },
   SESSION_MS_MAX,
 );
@@ -160,35 +119,5 @@ test.concurrent.each(Object.entries(SESSIONS))(
 );
 
 test("docs: every command is one that there is", () => {
-  const commands = allCommands();
-  for (const command of commands.values()) {
-    if (command.commands.length === 0) command.action(() => {});
-  }
-  // The last two are scripts of the reader's web app, which test/repo/frameworks runs.
-  const scripts = [...Object.keys(JSON.parse(textOf("package.json")).scripts), "dev", "worker"];
-
-  /** What is wrong with a command, by the program itself. Those of others are not looked at. */
-  const complaintAbout = ({ words: [program, ...args], whole }: Told): string | undefined => {
-    const [first = ""] = args;
-    if (program === "npm" && first === "run") {
-      return scripts.includes(args[1] ?? "") ? undefined : "package.json has no such script";
-    }
-    // The one thing that is understood before the program is asked.
-    if (program !== "etask" || first === "-v") return undefined;
-    try {
-      commands.get("etask")?.parse(args, { from: "user" });
-      return undefined;
-    } catch (error) {
-      if (!(error instanceof CommanderError)) throw error;
-      const lacking = /missing|help$/i.test(error.code);
-      return error.exitCode === 0 || (lacking && !whole) ? undefined : error.message;
-    }
-  };
-  const complaints = pages.flatMap((page) =>
-    commandsOf(page).flatMap((told) => {
-      const complaint = complaintAbout(told);
-      return complaint ? [`${page.path}: ${told.words.join(" ")}: ${complaint}`] : [];
-    }),
-  );
-  expect(complaints).toEqual([]);
+  expect(complaintsAboutCommands(pages)).toEqual([]);
 });

@@ -34,12 +34,14 @@ const BLOCK = /^( *```)(\w*).*\n([\s\S]*?)^\1$/gm;
 export function readPages(): readonly Page[] {
   const others = ["CHANGELOG.md", "SECURITY.md", "examples/README.md", "proto/README.md"];
   const paths = ["README.md", ...filesIn("docs", /\.md$/), SKILL, ...others, "llms.txt"];
-  return paths.map((path) => {
-    const page = textOf(path);
-    const blocks = [...page.matchAll(BLOCK)].map((match) => {
-      const [, , language = "", text = ""] = match;
-      return { language, text, line: page.slice(0, match.index).split("\n").length + 1 };
-    });
-    return { path, blocks, prose: page.replaceAll(BLOCK, "") };
+  return paths.map((path) => pageOf(path, textOf(path)));
+}
+
+/** Splits the text of a page into its blocks and its prose. */
+export function pageOf(path: string, page: string): Page {
+  const blocks = [...page.matchAll(BLOCK)].map((match) => {
+    const [, , language = "", text = ""] = match;
+    return { language, text, line: page.slice(0, match.index).split("\n").length + 1 };
   });
+  return { path, blocks, prose: page.replaceAll(BLOCK, "") };
 }

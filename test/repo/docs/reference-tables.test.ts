@@ -7,7 +7,6 @@ import { serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { OPTION_TABLE } from "../../../src/task/define/enqueue-options.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { ROOT, textOf } from "../tidy/files.ts";
-import { readPages } from "./pages.ts";
 import { commandsText, optionsText, regenerated, waysText } from "./reference-tables.ts";
 
 const tasks = [defineTask({ name: "t", run: () => {} })];
@@ -42,14 +41,4 @@ test("reference: docs/options.md is up to date, and has every option", async () 
     await known(() => app.createWorker({ nope: 1 } as never)),
     await known(() => serveAgent({ nope: 1 } as never)),
   ]);
-});
-
-test("reference: only the page on upgrading uses deprecated names", () => {
-  const broker = /broker\.(?!(enqueue|dequeue|update|remove|list)\b)\w+/.source;
-  const backend = /backend\.(?!(get|update|remove|list|watch)\b)\w+/.source;
-  const older = new RegExp(`\\bapp\\.(${broker}|${backend}|enqueue|handle)\\b`);
-  const found = readPages().filter(({ prose, blocks }) =>
-    older.test([prose, ...blocks.map((block) => block.text)].join()),
-  );
-  expect(found.map(({ path }) => path)).toEqual(["docs/operating/upgrading.md"]);
 });

@@ -21,7 +21,6 @@ import {
 import { filesIn, textOf } from "../tidy/files.ts";
 
 const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
-const DEPRECATED = ["queues.configure", "schedules.upsert"];
 
 /** A page with fresh text between its marks. */
 export function regenerated(page: string, textFor: (name: string) => string): string {
@@ -72,9 +71,7 @@ function methodsText(noun: string, app: App): string[] {
   // `app.store` is the raw store, and has nothing to do with `etask store`.
   if (typeof group !== "object" || noun === "store") return [];
   const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
-  const names = own.filter(
-    (name) => name !== "constructor" && !DEPRECATED.includes(`${noun}.${name}`),
-  );
+  const names = own.filter((name) => name !== "constructor");
   return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
 }
 

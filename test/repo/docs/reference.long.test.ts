@@ -134,9 +134,9 @@ describe("site, in a browser", () => {
     const titleOf = (name: string) => groups.find(({ names }) => names.includes(name))?.title;
     expect(groups[0]?.names.slice(0, 2)).toEqual(["createApp", "defineTask"]);
     for (const name of ["Broker", "Backend"]) expect(titleOf(name)).toBe("Inspect and control");
-    const apart = ["Errors", "Store internals", "Deprecated"];
-    expect(["TimeoutError", "openStore", "RedriveOptions"].map(titleOf)).toEqual(apart);
-    expect(groups.slice(-4, -1).map(({ title }) => title)).toEqual(apart);
+    const apart = ["Errors", "Store internals"];
+    expect(["TimeoutError", "openStore"].map(titleOf)).toEqual(apart);
+    expect(groups.slice(-3, -1).map(({ title }) => title)).toEqual(apart);
     const exported =
       textOf("src/index.ts")
         .replace(/^.*\n/, "")

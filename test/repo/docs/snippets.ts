@@ -1,5 +1,10 @@
 /** Finds the inline code of the manual that uses etask's objects, and makes it a program. */
+import { spawnSync } from "node:child_process";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { ROOT } from "../tidy/files.ts";
 import type { Page } from "./pages.ts";
+import { writeProject } from "./project.ts";
 
 /** A code span in the prose of a page. */
 export interface Snippet {
@@ -106,10 +111,30 @@ function statementOf({ text }: Snippet): string {
 }
 
 /** A module with one line for each snippet, and the snippet on a line of it, counted from 1. */
-export function programOf(snippets: readonly Snippet[]) {
+function programOf(snippets: readonly Snippet[]) {
   const lines = snippets.map((snippet) => `(async () => { ${statementOf(snippet)}; });`);
   return {
     text: [...PRELUDE, ...lines].join("\n"),
     snippetAt: (line: number): Snippet | undefined => snippets[line - 1 - PRELUDE.length],
   };
+}
+
+/** A snippet may use variables that it does not declare, and parameters without a type. */
+const UNDECLARED = /error TS(2304|2552|18004|7006|7031):/;
+/** `delay()` names a method, and leaves out its arguments. */
+const NO_ARGUMENTS = /error TS255[45]: .* but got 0\./;
+
+/** Compiles the snippets, and returns the errors. */
+export async function compileSnippets(snippets: readonly Snippet[]) {
+  const program = programOf(snippets);
+  await using project = await writeProject([]);
+  await writeFile(join(project.folder, "snippets.mts"), program.text);
+  const config = { extends: "./tsconfig.json", include: ["snippets.mts"] };
+  await writeFile(join(project.folder, "snippets.json"), JSON.stringify(config));
+  const tsc = [join(ROOT, "node_modules/typescript/bin/tsc"), "-p", "snippets.json"];
+  const { stdout } = spawnSync(process.execPath, tsc, { cwd: project.folder, encoding: "utf8" });
+  return stdout
+    .split(/\n(?=\S)/)
+    .filter((error) => error !== "" && !UNDECLARED.test(error) && !NO_ARGUMENTS.test(error))
+    .map((error) => ({ ...program.snippetAt(Number(/\((\d+),/.exec(error)?.[1])), error }));
 }

@@ -6,7 +6,6 @@ import { dirname, join, posix, relative, resolve } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { HANG_MS } from "../../support/hang.ts";
-import { VALUES } from "../../system/compat/exports.ts";
 import { type Packed, type Project, pack, ROOT, runsTasks } from "./installed.ts";
 
 let packed: Packed;
@@ -152,14 +151,6 @@ describe("what the package does", () => {
     ]) {
       expect(await project.node(`--input-type=${kind}`, "-e", program ?? "")).toEqual(said);
     }
-  });
-
-  test("all that the first version with a promise exported is there", async () => {
-    const program = `for (const [path, names] of Object.entries(${JSON.stringify(VALUES)})) {
-      const found = await import(path);
-      for (const name of names) if (!(name in found)) console.log(path, name);
-    }`;
-    expect(await project.node("--input-type=module", "-e", program)).toEqual(said);
   });
 
   test("stack traces have the names of functions", async () => {

@@ -30,7 +30,7 @@ function faultsIn(text: string, older: readonly string[]): string[] {
     if (mentions && marks.length === 0) faults.push(`${line}: add a compat mark`);
     for (const kind of marks) {
       const [, release] = /^live, (\d+\.\d+)$/.exec(kind) ?? [];
-      if (release === undefined && kind !== "data" && kind !== "api") {
+      if (release === undefined && kind !== "data") {
         faults.push(`${line}: compat(${kind}) is no mark`);
       } else if (release && isOlderVersion(`${release}.999`, older[0] ?? VERSION)) {
         faults.push(`${line}: compat(${kind}) has expired`);
@@ -59,10 +59,17 @@ test.each([
   ["/**\n * Absent in records of older\n * versions.\n */", ["1: add a compat mark"]],
   ['\nisOlderVersion(version, "0.5.0");', ["2: add a compat mark"]],
   ["// compat(live, 0.4): for 0.4.0.\n", ["1: compat(live, 0.4) has expired"]],
+  ["// compat(api): for programs of 0.5.0.\n", ["1: compat(api) is no mark"]],
   ["// compat(live): for 0.5.0.\n", ["1: compat(live) is no mark"]],
   ['// compat(live, 0.5): for 0.5.0.\nisOlderVersion(version, "0.5.0");', []],
   ["// compat(data): absent before 0.4.0.\n", []],
   ["// Listens on 10.0.5.0, with etcd 3.5.0.\n", []],
 ])("compat marks: the check judges %j", (text, faults) => {
   expect(faultsIn(text, ["0.5.1", "0.5.0", "0.4.0"])).toEqual(faults);
+});
+
+test("src/ keeps no deprecated name", () => {
+  expect(filesIn("src", /\.ts$/).filter((path) => textOf(path).includes("@deprecated"))).toEqual(
+    [],
+  );
 });

@@ -8,9 +8,9 @@
  * members count instead; an alias that is private to its file, which is replaced by its definition;
  * and whatever a member with the mark `@internal` mentions.
  */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "@typescript/typescript6";
-import { compile, isInternal } from "../../system/compat/user-types.ts";
 
 const NAMED = ts.SymbolFlags.Class | ts.SymbolFlags.Interface | ts.SymbolFlags.TypeAlias;
 
@@ -114,4 +114,38 @@ function mentionedIn(node: ts.Node): ts.Node | undefined {
 function isPrivateAlias(declaration: ts.Declaration): boolean {
   const isExported = ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.Export;
   return ts.isTypeAliasDeclaration(declaration) && !isExported;
+}
+
+/** The exports of all entry points of the package in `root`, and their type checker. */
+function compile(root: string, edit = (text: string) => text) {
+  const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  const entries = Object.entries<{ types?: { default?: string } }>(exports).flatMap(
+    ([path, { types }]) => (types?.default ? [{ path, file: join(root, types.default) }] : []),
+  );
+  const lib = ["lib.es2023.d.ts", "lib.esnext.disposable.d.ts"];
+  const options = { module: ts.ModuleKind.NodeNext, strict: true, types: [], lib };
+  const host = ts.createCompilerHost(options);
+  host.jsDocParsingMode = ts.JSDocParsingMode.ParseNone;
+  host.readFile = (file) => {
+    const text = ts.sys.readFile(file);
+    return text && file.startsWith(join(root, "dist")) ? edit(text) : text;
+  };
+  const program = ts.createProgram({ rootNames: entries.map(({ file }) => file), options, host });
+  const checker = program.getTypeChecker();
+  const exported = entries.flatMap(({ path, file }) => {
+    const entry = program.getSourceFile(file) as ts.SourceFile;
+    const module = checker.getSymbolAtLocation(entry);
+    return checker.getExportsOfModule(module as ts.Symbol).map((each) => ({
+      entry,
+      name: `${path}/${each.name}`.slice("./".length),
+      symbol: each.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(each) : each,
+    }));
+  });
+  return { checker, exported };
+}
+
+/** Whether a declaration has the comment into which the build turns the mark `@internal`. */
+function isInternal(node: ts.Node): boolean {
+  const comment = node.getFullText().slice(0, node.getLeadingTriviaWidth());
+  return comment.includes("@deprecated Internal.");
 }

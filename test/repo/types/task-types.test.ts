@@ -71,7 +71,9 @@ test("types: a handle's end is a union by state", () => {
   expectTypeOf<Extract<End, { state: "failed" }>["error"]["message"]>().toEqualTypeOf<string>();
   expectTypeOf<End["state"]>().toEqualTypeOf<"succeeded" | "failed" | "cancelled" | "expired">();
   expectTypeOf<TaskHandle<number>["result"]>().returns.resolves.toEqualTypeOf<number>();
-  expectTypeOf<App["enqueue"]>().returns.resolves.toEqualTypeOf<TaskHandle>();
+  checked((app?: App) =>
+    expectTypeOf(app?.tasks.enqueue("a")).toEqualTypeOf<Promise<TaskHandle> | undefined>(),
+  );
 });
 
 test("types: options of many tasks may be made from each input", () => {

@@ -52,7 +52,7 @@ test("away: who gives up on a frozen etcd asks again with the id of the error, a
     failure(task.delay("generated", {}, wait)),
     failure(task.delay("prefixed", { idPrefix: "n7/" }, wait)),
     failure(task.delay("unique", { unique: "one" }, wait)),
-    failure(app.enqueue("note", "named", {}, wait)),
+    failure(app.tasks.enqueue("note", "named", {}, wait)),
   ]);
   for (const error of failures) {
     expect(error).toMatchObject({ code: "STORE_UNAVAILABLE", applied: "unknown" });
@@ -67,7 +67,7 @@ test("away: who gives up on a frozen etcd asks again with the id of the error, a
     task.delay("generated", { id: generated }),
     task.delay("prefixed", { id: prefixed }),
     task.delay("unique", { id: unique, unique: "one" }),
-    app.enqueue("note", "named", { id: named }),
+    app.tasks.enqueue("note", "named", { id: named }),
   ]);
   expect(handles.map(({ id }) => id)).toEqual([given, generated, prefixed, unique, named]);
   await app.createWorker().start();

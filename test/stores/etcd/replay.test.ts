@@ -39,6 +39,6 @@ test("replay: what was created last is known, after a compaction and beside othe
   expect(await created(createImpatientClock())).toEqual(["n/new", "n/old"]);
 
   await store.compact(revision);
-  await app.broker.cancel("n/old");
+  await app.tasks.cancel("n/old");
   expect(await created(systemClock)).toEqual(["n/new"]);
 });

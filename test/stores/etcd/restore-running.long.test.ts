@@ -95,7 +95,7 @@ test.concurrent.for(["limited", "parent"])(
     await (await limited.delay()).result(WAIT);
     context.expect(await keys("hand/")).toContainEqual(context.expect.stringMatching(/refused$/));
     await restore();
-    await untilState((await app.enqueue(name, null)).id, "succeeded");
+    await untilState((await app.tasks.enqueue(name, null)).id, "succeeded");
   },
 );
 

@@ -198,7 +198,7 @@ test.for([
     await using producer = await createApp({ store: server.url, beat: false, logger: false });
     await using direct = await openEtcdStore(optionsOf(server.url));
     const enqueue = async (prefix: string) => {
-      for (let n = 0; n < 20; n += 1) await producer.enqueue("note", `${prefix}${n}`);
+      for (let n = 0; n < 20; n += 1) await producer.tasks.enqueue("note", `${prefix}${n}`);
     };
     // With so long a lease, no renewal tells the worker in time that its session is gone.
     const worker = app.createWorker({ leaseTtl: LONG_LEASE_MS });

@@ -19,7 +19,7 @@ async function writeBacklog(url: string, tasks: number) {
   await using store = await openStore(url);
   await using app = await createApp({ store, tasks: [], beat: false, logger: false });
   const ids = Array.from({ length: tasks }, (_, n) => hashOf(n).toString("hex"));
-  await Promise.all(ids.map((id) => app.enqueue("job", id, { id })));
+  await Promise.all(ids.map((id) => app.tasks.enqueue("job", id, { id })));
   const after = await currentRevision(store);
   const expected: Pick<TaskChange, "id" | "task">[] = [];
   for (const action of ["cancel", "retry"] as const) {

@@ -21,7 +21,7 @@ test.each(["{ tx }", "SQL"])("until empty: runs what %s has committed just befor
     } else {
       // The producer is gone before the commit, so it cannot move the task into the queue.
       await using producer = await createApp({ store, logger: false });
-      await producer.enqueue("mail", "a", { tx });
+      await producer.tasks.enqueue("mail", "a", { tx });
     }
     await tx.query("COMMIT");
     expect(await worker.runUntilEmpty()).toEqual({ reason: "empty", left: [] });

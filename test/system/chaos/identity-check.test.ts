@@ -20,7 +20,7 @@ async function findingsFor(refused: number, removedAt: readonly number[]): Promi
     const n = index + 1;
     const answer = n === refused ? { kind: "refused" as const } : { kind: "unknown" as const };
     ledger.orders.push({ n, sentAt: 0, answer });
-    await world.drive(app.enqueue("plain", { n }, { id: "t" }));
+    await world.drive(app.tasks.enqueue("plain", { n }, { id: "t" }));
     await world.drive(app.broker.remove("t"));
     for (const batch of world.storage.log.slice(judged)) check.before(batch, at);
     judged = world.storage.log.length;
@@ -49,7 +49,7 @@ test.each([
   const ledger = new Ledger();
   const answer = { kind: "refused" as const, code };
   ledger.orders.push({ n: 1, sentAt: 0, answer, ...(resent && { resent }) });
-  await world.drive(app.enqueue("plain", { n: 1 }));
+  await world.drive(app.tasks.enqueue("plain", { n: 1 }));
   const check = new IdentityCheck(new HistoryCheck(), ledger);
   for (const batch of world.storage.log) check.before(batch, 0);
   check.finish();
@@ -61,7 +61,7 @@ test("identity check: a second task is not excused while the first exists", asyn
   const app = await world.app([plain], { beat: false });
   const ledger = new Ledger();
   ledger.orders.push({ n: 1, sentAt: 0, answer: { kind: "unknown" } });
-  for (const id of ["one", "twin"]) await world.drive(app.enqueue("plain", { n: 1 }, { id }));
+  for (const id of ["one", "twin"]) await world.drive(app.tasks.enqueue("plain", { n: 1 }, { id }));
   const check = new IdentityCheck(new HistoryCheck(), ledger);
   for (const batch of world.storage.log) check.before(batch, 0);
   expect(check.findings).toMatchObject([{ what: "order 1 was carried out 2 times" }]);

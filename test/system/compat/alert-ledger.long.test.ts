@@ -35,7 +35,7 @@ test.each(["previous", "current"])("alerts that the %s release has stored go on"
 
   // The first release stores the alerts, but cannot post them.
   const storing = await start(one, () => Promise.reject(new Error("down")));
-  for (const id of ["a", "b"]) await drive(storing.enqueue("pay", undefined, { id }));
+  for (const id of ["a", "b"]) await drive(storing.tasks.enqueue("pay", undefined, { id }));
   await clock.advance("25s");
   // Without their findings, the next poster has only the stored texts.
   for (const id of ["a", "b"]) await drive(storing.findings.dismiss(id));

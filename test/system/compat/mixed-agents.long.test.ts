@@ -9,7 +9,6 @@ import * as currentRpc from "../../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
-import { useSecondLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 
@@ -18,22 +17,14 @@ const labels = { zone: "b" };
 
 type Release = "old" | "new";
 
-const OLDER = [PREVIOUS_RELEASE, "0.8.0", "0.7.0", "0.6.0", "0.5.0", "0.4.0"] as const;
+beforeAll(() => buildRelease(PREVIOUS_RELEASE).then(() => {}), 300_000);
 
-beforeAll(async () => {
-  for (const version of OLDER) await buildRelease(version);
-}, OLDER.length * 300_000);
-
-async function openMixed(
-  older: (typeof OLDER)[number],
-  options: { atMostOnce?: boolean; agent?: string } = {},
-) {
-  const folder = await buildRelease(older);
+async function openMixed(options: { atMostOnce?: boolean; agent?: string } = {}) {
+  const folder = await buildRelease(PREVIOUS_RELEASE);
   const old: typeof current = await import(join(folder, "dist/index.js"));
   const oldRpc: typeof currentRpc = await import(join(folder, "dist/tasks/rpc/index.js"));
   const releases = { old: { ...old, ...oldRpc }, new: { ...current, ...currentRpc } };
   const storage = createMemoryStorage({ clock: systemClock });
-  if (older !== PREVIOUS_RELEASE) await useSecondLayout(storage.open());
   const ends: (() => unknown)[] = [];
   const calls: { call: currentRpc.AgentCall; end(result: unknown): void }[] = [];
   const open = async (release: Release) => {
@@ -88,23 +79,20 @@ function narrow(store: Store, Denied: new (message: string, ...rest: never[]) =>
   return store;
 }
 
-test.each(OLDER)(
-  "an agent of %s records a call by labels, which then survives a deploy",
-  async (older) => {
-    await using mixed = await openMixed(older);
-    await Promise.all([mixed.agent("old", "a"), mixed.agent("old", "b")]);
-    const worker = await mixed.worker("new");
-    const handle = await mixed.app.enqueue("work", undefined);
-    const { call, end } = await mixed.begun(1);
-    const { fence } = call;
-    expect(mixed.records()).toBe(1);
-    await worker.stop();
-    await mixed.worker("new");
-    await vi.waitUntil(() => call.fence > fence, { timeout: HANG_MS });
-    end("done");
-    expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
-  },
-);
+test("an agent of the previous release records a call by labels, which then survives a deploy", async () => {
+  await using mixed = await openMixed();
+  await Promise.all([mixed.agent("old", "a"), mixed.agent("old", "b")]);
+  const worker = await mixed.worker("new");
+  const handle = await mixed.app.tasks.enqueue("work", undefined);
+  const { call, end } = await mixed.begun(1);
+  const { fence } = call;
+  expect(mixed.records()).toBe(1);
+  await worker.stop();
+  await mixed.worker("new");
+  await vi.waitUntil(() => call.fence > fence, { timeout: HANG_MS });
+  end("done");
+  expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
+});
 
 test.each([
   ["old", "new"],
@@ -112,10 +100,10 @@ test.each([
 ] as const)(
   "beside the previous release, a call by labels passes from %s to %s workers",
   async (from, to) => {
-    await using mixed = await openMixed(PREVIOUS_RELEASE);
+    await using mixed = await openMixed();
     await Promise.all([mixed.agent(to, "a"), mixed.worker(to, ["other"])]);
     const worker = await mixed.worker(from);
-    const handle = await mixed.app.enqueue("work", undefined);
+    const handle = await mixed.app.tasks.enqueue("work", undefined);
     const { call, end } = await mixed.begun(1);
     const { fence } = call;
     await worker.stop();
@@ -126,40 +114,31 @@ test.each([
   },
 );
 
-test.each(OLDER)(
-  "a worker that takes over from one of %s repeats no line of the log",
-  async (older) => {
-    await using mixed = await openMixed(older, { agent: "a" });
-    const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a")]);
-    const handle = await mixed.app.enqueue("work", undefined);
-    const texts = async () => (await mixed.app.tasks.log(handle.id)).lines.map(({ text }) => text);
-    const { call, end } = await mixed.begun(1);
-    const { fence } = call;
-    call.log("one");
-    await vi.waitUntil(async () => (await texts()).length > 0, { timeout: HANG_MS });
-    await old.stop();
-    await mixed.worker("new");
-    await vi.waitUntil(() => call.fence > fence, { timeout: HANG_MS });
-    call.log("two");
-    end("done");
-    await handle.result(WAIT);
-    expect(await texts()).toEqual(["one", "two"]);
-  },
-);
+test("a worker that takes over from one of the previous release repeats no line of the log", async () => {
+  await using mixed = await openMixed({ agent: "a" });
+  const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a")]);
+  const handle = await mixed.app.tasks.enqueue("work", undefined);
+  const texts = async () => (await mixed.app.tasks.log(handle.id)).lines.map(({ text }) => text);
+  const { call, end } = await mixed.begun(1);
+  const { fence } = call;
+  call.log("one");
+  await vi.waitUntil(async () => (await texts()).length > 0, { timeout: HANG_MS });
+  await old.stop();
+  await mixed.worker("new");
+  await vi.waitUntil(() => call.fence > fence, { timeout: HANG_MS });
+  call.log("two");
+  end("done");
+  await handle.result(WAIT);
+  expect(await texts()).toEqual(["one", "two"]);
+});
 
-test.each([
-  ["old", "0.4.0"],
-  ["old", "0.5.0"],
-  ["old", "0.6.0"],
-  ["old", PREVIOUS_RELEASE],
-  ["new", PREVIOUS_RELEASE],
-] as const)(
-  "an unrecorded call that has waited for an older one begins once (%s agent, beside %s)",
-  async (release, older) => {
-    await using mixed = await openMixed(older, { atMostOnce: true });
+test.each(["old", "new"] as const)(
+  "an unrecorded call that has waited for an older one begins once (%s agent)",
+  async (release) => {
+    await using mixed = await openMixed({ atMostOnce: true });
     const agent = await mixed.agent(release, "a", false);
     await mixed.worker("new");
-    const handle = await mixed.app.enqueue("work", { deaf: true });
+    const handle = await mixed.app.tasks.enqueue("work", { deaf: true });
     const first = await mixed.begun(1);
     await handle.cancel({ grace: 0 });
     await handle.settle(WAIT);

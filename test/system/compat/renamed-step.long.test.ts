@@ -36,7 +36,7 @@ test("formerly: the previous release's pause is explained, and a rollback to it 
   };
   const reader = await drive(current.createApp({ store: storage.open(), clock, logger: false }));
   const first = await start(old, "v1", "charge");
-  await drive(first.enqueue("order", undefined, { id: "o" }));
+  await drive(first.tasks.enqueue("order", undefined, { id: "o" }));
   await runFor(first, "90m");
   await runFor(await start(old, "v2", "pay"), "35m");
   const { reasons } = await drive(reader.tasks.why("o"));

@@ -51,7 +51,7 @@ test("operations: a task costs 2 writes to take, 1 to finish, and each batch 3 m
   const { app, store } = await counted(world, [defineQuickTask("quick")]);
   await app.createWorker({ concurrency: 20 }).start();
   await world.drive(
-    Promise.all(handles.map(({ id }) => producer.handle(id).result({ timeout: "1m" }))),
+    Promise.all(handles.map(({ id }) => producer.tasks.handle(id).result({ timeout: "1m" }))),
   );
   await world.clock.settle();
   const counts = operations(store);
@@ -78,7 +78,7 @@ test("operations: small tasks are run without a read of their own", async () => 
   const { app, store } = await counted(world, [defineQuickTask("quick")]);
   await app.createWorker({ concurrency: 20 }).start();
   await world.drive(
-    Promise.all(handles.map(({ id }) => producer.handle(id).result({ timeout: "1m" }))),
+    Promise.all(handles.map(({ id }) => producer.tasks.handle(id).result({ timeout: "1m" }))),
   );
   const ofTasks = (key: string) => /^task\/.*#/.test(key);
   expect(store.reads.filter(ofTasks)).toEqual([]);
@@ -100,7 +100,7 @@ test("operations: a retry later costs 2 writes, its promotion 3", async () => {
   const { app, store } = await counted(world, [define()]);
   await app.createWorker({ concurrency: 50 }).start();
   await world.drive(
-    Promise.all(handles.map(({ id }) => producer.handle(id).result({ timeout: "1m" }))),
+    Promise.all(handles.map(({ id }) => producer.tasks.handle(id).result({ timeout: "1m" }))),
   );
   const counts = operations(store);
   expect(counts.get("put due")).toBe(TASKS);

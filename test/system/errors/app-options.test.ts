@@ -24,15 +24,15 @@ describe("options with a mistake in their name", () => {
     ["delay", () => echo.delay(1, unchecked({ taks: 1 }))],
     ["delay", () => echo.delayMany([1], unchecked({ taks: 1 }))],
     ["delay", () => echo.delayMany([1], () => unchecked({ taks: 1 }))],
-    ["delay", (app) => app.enqueue("echo", 1, unchecked({ taks: 1 }))],
-    ["delay", (app) => app.enqueue("other", 1, unchecked({ taks: 1 }))],
+    ["delay", (app) => app.tasks.enqueue("echo", 1, unchecked({ taks: 1 }))],
+    ["delay", (app) => app.tasks.enqueue("other", 1, unchecked({ taks: 1 }))],
     ["retry", () => echo.delay(1, { retry: unchecked({ taks: 1 }) })],
     ["retention", () => echo.delay(1, { retention: unchecked({ taks: 1 }) })],
     ["worker", (app) => app.createWorker(unchecked({ taks: 1 }))],
     ["worker.run", (app) => app.createWorker().run(unchecked({ taks: 1 }))],
-    ["result", (app) => app.handle("a").result(unchecked({ taks: 1 }))],
-    ["settle", (app) => app.handle("a").settle(unchecked({ taks: 1 }))],
-    ["watch", (app) => app.handle("a").watch(unchecked({ taks: 1 }))],
+    ["result", (app) => app.tasks.handle("a").result(unchecked({ taks: 1 }))],
+    ["settle", (app) => app.tasks.handle("a").settle(unchecked({ taks: 1 }))],
+    ["watch", (app) => app.tasks.handle("a").watch(unchecked({ taks: 1 }))],
     ["watch", (app) => app.backend.watch(unchecked({ taks: 1 }))],
     ["list", (app) => app.backend.list(unchecked({ taks: 1 }))],
     ["update", (app) => app.backend.update({ id: "a", fence: 1 }, unchecked({ taks: 1 }))],
@@ -55,7 +55,7 @@ describe("options with a mistake in their name", () => {
     ["delay", (_, given) => echo.delayMany([1], () => given)],
     ["retry", (_, retry) => echo.delay(1, { retry })],
     ["worker", (app, given) => app.createWorker(given)],
-    ["settle", (app, given) => app.handle("a").settle(given)],
+    ["settle", (app, given) => app.tasks.handle("a").settle(given)],
     ["watch", (app, given) => app.backend.watch(given)],
     ["list", (app, given) => app.backend.list(given)],
     ["list", (app, given) => app.broker.list(given)],
@@ -141,7 +141,7 @@ describe("tasks and stores of an app", () => {
 
   test("an unknown task may be enqueued by name, but not looked up", async () => {
     await using app = await setup();
-    expect((await app.enqueue("elsewhere.known")).created).toBe(true);
+    expect((await app.tasks.enqueue("elsewhere.known")).created).toBe(true);
     const { code, message } = await refusal(() => app.registry.get("ecko"), app.store);
     expect(code).toBe("UNKNOWN_TASK");
     expect(message).toContain('"ecko"');

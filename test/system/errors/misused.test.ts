@@ -45,7 +45,7 @@ test("misused: the whole thing where its id or name is meant, a number in an obj
   const app = await world.app([other]);
   const handle = await other.delay();
   await expect(app.tasks.get(handle as never)).rejects.toThrow(/Pass only its id\.$/);
-  await expect(app.enqueue(other as never)).rejects.toThrow(/Pass only its name\.$/);
+  await expect(app.tasks.enqueue(other as never)).rejects.toThrow(/Pass only its name\.$/);
   const preview = app.schedules.preview({ every: "1h" }, { count: 4 } as never);
   await expect(preview).rejects.toThrow("as in preview(schedule, 4)");
 });
@@ -91,21 +91,17 @@ const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string
     "options of request must be complete, with settings such as queue; got undefined.",
   ],
   [
-    "broker.enqueueMany([{}])",
-    (app) => app.broker.enqueueMany?.([{}]),
-    "name of request[0] must be a task name; got undefined.",
-  ],
-  ["broker.enqueueMany(5)", (app) => app.broker.enqueueMany?.(5), "call task.delayMany(inputs)."],
-  ["broker.enqueueEach([])", (app) => app.broker.enqueueEach?.([]), "must be an async iterator of"],
-  [
-    'broker.reschedule(id, "5m")',
-    (app) => app.broker.reschedule?.("x", "5m"),
+    'handle.reschedule("5m")',
+    () => other.handle("x").reschedule("5m" as never),
     'must be { in: "5m" }, { at: date } or "now"; got "5m".',
   ],
-  ["broker.reschedule(id)", (app) => app.broker.reschedule?.("x"), "; got undefined."],
+  [
+    "handle.reschedule()",
+    () => other.handle("x").reschedule(undefined as never),
+    "; got undefined.",
+  ],
   ["tasks.failed(null)", (app) => app.tasks.failed?.(null), "an object of options; got null."],
   ["backend.update()", (app) => app.backend.update?.(undefined, {}), "id must be 1 to 200"],
-  ['backend.handle("x")', (app) => app.backend.handle?.("x"), 'got "x". To get a handle by id'],
   ["createMetrics()", () => createMetrics(...NOTHING), "createMetrics needs the app"],
   ["createProbe()", () => createProbe(...NOTHING), "createProbe needs the app"],
   [

@@ -27,11 +27,10 @@ describe("names", () => {
     await invalid(() =>
       echo.delayMany([1, 2], (input) => (input === 2 ? { id: unchecked(id) } : {})),
     );
-    await invalid(() => app.enqueue("echo", 1, { id: unchecked(id) }));
-    await invalid(() => app.enqueue("unknown.task", 1, { id: unchecked(id) }));
-    await invalid(() => app.handle(unchecked(id)));
+    await invalid(() => app.tasks.enqueue("echo", 1, { id: unchecked(id) }));
+    await invalid(() => app.tasks.enqueue("unknown.task", 1, { id: unchecked(id) }));
+    await invalid(() => app.tasks.handle(unchecked(id)));
     await invalid(() => app.backend.get(unchecked(id)));
-    await invalid(() => app.backend.progress(unchecked(id)));
     await invalid(() => app.backend.remove(unchecked(id)));
     await invalid(() => app.backend.update({ id: unchecked(id), fence: 1 }, { percent: 1 }));
     await invalid(() => app.backend.list({ cursor: unchecked(id) }));
@@ -94,13 +93,13 @@ describe("names", () => {
       () => createApp({ store: "memory:", tasks: [task()] }),
       "task name must",
     );
-    await expectInvalid(app, () => app.enqueue(unchecked(name)), "task name must");
+    await expectInvalid(app, () => app.tasks.enqueue(unchecked(name)), "task name must");
   });
 
   test.each([...goodNames, "t".repeat(100)])("a task named %j works", async (name) => {
     const task = defineTask({ name, run: () => name });
     await using app = await openMemoryApp({ tasks: [task] });
-    const handle = await app.enqueue(name);
+    const handle = await app.tasks.enqueue(name);
     await app.createWorker().start();
     expect(await handle.result()).toBe(name);
   });
@@ -114,7 +113,7 @@ describe("numbers", () => {
       const priority = unchecked(value);
       const words = ["priority must be a whole number from 0 to 9", "got "];
       await expectInvalid(app, () => echo.delay(1, { priority }), ...words);
-      await expectInvalid(app, () => app.enqueue("other", 1, { priority }), ...words);
+      await expectInvalid(app, () => app.tasks.enqueue("other", 1, { priority }), ...words);
       await expectInvalid(app, () => defineApp({ priority }), ...words);
       const { id } = await echo.delay(1);
       await expectInvalid(app, () => app.broker.update(id, { priority }), ...words);
@@ -140,7 +139,7 @@ describe("numbers", () => {
   test.each([1, 10_000])("concurrency %d is accepted", async (concurrency) => {
     await using app = await setup();
     await app.createWorker({ concurrency }).start();
-    expect(await app.broker.workers()).toMatchObject([{ concurrency }]);
+    expect((await app.workers.list()).items).toMatchObject([{ concurrency }]);
   });
 
   test.each(["1", "9MiB"])("payloadBytesMax %o is refused", async (payloadBytesMax) => {

@@ -96,7 +96,7 @@ describe("input at enqueue", () => {
     for (const act of [
       () => disk.delay(bad),
       () => disk.delayMany([good, bad, good]),
-      () => app.enqueue("disk.format", bad),
+      () => app.tasks.enqueue("disk.format", bad),
     ]) {
       const { code, message } = await refusal(act, app.store);
       expect(code).toBe("INVALID_INPUT");
@@ -120,7 +120,7 @@ describe("input at enqueue", () => {
   test.each(notJson)("%s is refused with its path", async (_what, value, path, why) => {
     const task = anyTask();
     await using app = await openMemoryApp({ tasks: [task] });
-    for (const act of [() => task.delay(value), () => app.enqueue("other.kind", value)]) {
+    for (const act of [() => task.delay(value), () => app.tasks.enqueue("other.kind", value)]) {
       const { code, message } = await refusal(act, app.store);
       expect(code).toBe("NOT_JSON");
       expect(message).toContain(`${path} cannot be stored as JSON: `);
@@ -185,7 +185,7 @@ describe("input at enqueue", () => {
       });
       for (const act of [
         () => task.delay(jsonOf(most + 1)),
-        () => app.enqueue("other.kind", jsonOf(most + 1)),
+        () => app.tasks.enqueue("other.kind", jsonOf(most + 1)),
         () => task.delayMany([1, jsonOf(most + 1), 2]),
       ]) {
         const { code, message } = await refusal(act, app.store);
@@ -234,7 +234,7 @@ describe("input at enqueue", () => {
 async function failureOf(task: ReturnType<typeof anyTask> | typeof disk, input: unknown) {
   const producer = await openMemoryApp();
   await using worker = await openMemoryApp({ store: producer.store, tasks: [task] });
-  const handle: TaskHandle = await producer.enqueue(task.name, input);
+  const handle: TaskHandle = await producer.tasks.enqueue(task.name, input);
   await worker.createWorker().start();
   const end = await handle.settle({ timeout: HANG_MS });
   const { attempt, state } = await handle.state();
@@ -339,6 +339,6 @@ describe("input and results at the worker", () => {
     expect(await refused(update({ a: new Map() }))).toBe("NOT_JSON");
     expect(await refused(update(jsonOf(16_385)))).toBe("PAYLOAD_TOO_LARGE");
     await taken.succeed("fine");
-    expect(await app.handle(id).result({ timeout: HANG_MS })).toBe("fine");
+    expect(await app.tasks.handle(id).result({ timeout: HANG_MS })).toBe("fine");
   });
 });

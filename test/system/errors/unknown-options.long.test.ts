@@ -91,9 +91,6 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   App: [
     ["close createBeat createWorker erase", BAD],
     ["addTasks", [], BAD],
-    ["handle", ID, BAD],
-    ["enqueue", "job", 1, BAD],
-    ["enqueue", "job", 1, {}, BAD],
   ],
   Tasks: [
     ["cancelMany failed list removeMany replay retryMany watch", BAD],
@@ -116,25 +113,19 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["actions wait", ID, BAD],
   ],
   Broker: [
-    ["deadLetters list queues retryMany workers", BAD],
-    ["cancel dequeue remove resolve retry update why", ID, BAD],
-    ["edit", ID, 1, BAD],
-    ["reschedule", ID, { in: "1s", ...BAD }],
-    ["reschedule", ID, "now", BAD],
-    ["signal", ID, go, 1, BAD],
+    ["list", BAD],
+    ["dequeue remove update", ID, BAD],
     ["enqueue", "job", 1, BAD],
     ["enqueue", requestOf(job, 1, 1_000, {}), BAD],
-    ["enqueueEach", [].values(), { name: "job", queue: "default" }, BAD],
-    ["enqueueMany", [], run, BAD],
   ],
   Backend: [
     ["list watch", BAD],
-    ["followLog get log progress remove tree", ID, BAD],
+    ["get remove", ID, BAD],
     ["update", { id: ID, fence: 1 }, BAD],
   ],
   Queues: [
     ["list", BAD],
-    ["configure drain get pause purge resume set", "other", BAD],
+    ["drain get pause purge resume set", "other", BAD],
   ],
   Limits: [
     ["list", BAD],
@@ -226,7 +217,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
 /** What has no row, and why. `Name.*` stands for all methods of a type. */
 const WITHOUT_ROW = {
   "takes only values, or nothing": `
-    AgentCall.log AgentCall.progress Backend.attend Backend.close Broker.close Metrics.text
+    AgentCall.log AgentCall.progress Metrics.text
     ProbeServer.stop Random.* StepResults.failures StepResults.toArray TaskContext.advance
     TaskContext.log TaskContext.progress TaskHandle.toJSON TaskSteps.now TaskSteps.since
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
@@ -337,9 +328,7 @@ test("every public method has a row, and every row a public method", () => {
   const listed = new Set([...rows, ...Object.values(WITHOUT_ROW).join(" ").split(/\s+/)]);
   const isListed = (name: string) => listed.has(name) || listed.has(name.replace(/\..*/, ".*"));
   expect([...methods.keys()].filter((name) => !isListed(name))).toEqual([]);
-  // These are internal, but programs of earlier releases may call them.
-  const internal = ["Broker.enqueueEach", "Broker.enqueueMany"];
-  expect(rows.filter((name) => !methods.has(name))).toEqual(internal);
+  expect(rows.filter((name) => !methods.has(name))).toEqual([]);
   const plain = WITHOUT_ROW["takes only values, or nothing"].split(/\s+/);
   expect(plain.filter((name) => methods.get(name)?.includes("options"))).toEqual([]);
 });

@@ -2,7 +2,7 @@
  * The offers of a task with `atMostOnce` and labels to two nodes, checked state by state. Agents
  * and the worker use the real functions of `src/kinds/rpc/call-state.ts`.
  *
- * A node records its calls, or does not, or behaves as 0.4.0 does without a record. Messages arrive
+ * A node records its calls, or does not, or is a third party's without `notBegun`. Messages arrive
  * in order and at any time, and a stream may break. The worker moves the task to the other node
  * whenever it concludes that the first has not begun it.
  */
@@ -21,7 +21,7 @@ export const MISTAKES = [
 
 export type Mistake = (typeof MISTAKES)[number];
 
-export const KINDS = ["records", "cannot record", "is 0.4.0"] as const;
+export const KINDS = ["records", "cannot record", "is foreign"] as const;
 
 type Kind = (typeof KINDS)[number];
 
@@ -82,8 +82,8 @@ function change(node: Node, what: real.CallChange): boolean {
   const before = node.call as real.CallState;
   node.call = real.nextState(before, what);
   const accepted = real.reportOf(node.call);
-  // 0.4.0 says nothing when a waiting call begins, and `accepted` at once for any other.
-  const isSaid = node.kind !== "is 0.4.0" || what !== "begin";
+  // A foreign agent says nothing when a waiting call begins, and `accepted` at once for any other.
+  const isSaid = node.kind !== "is foreign" || what !== "begin";
   if (node.call !== before && node.call !== "ended" && accepted && isSaid) {
     send(node, { event: "accepted", accepted });
   }
@@ -104,11 +104,11 @@ function agentSteps({ revision }: World, node: Node, mistake?: Mistake): Step[] 
     `the agent sends ${code}`,
     (_, it) => {
       change(it, "refuse");
-      send(it, { event: "status", code, notBegun: it.call === "refused" && kind !== "is 0.4.0" });
+      send(it, { event: "status", code, notBegun: it.call === "refused" && kind !== "is foreign" });
     },
   ];
   const admit = (_: World, it: Node) => {
-    if (kind === "is 0.4.0" && call === "offered") send(it, { event: "accepted", accepted: {} });
+    if (kind === "is foreign" && call === "offered") send(it, { event: "accepted", accepted: {} });
     change(it, "admit");
   };
   const begin = (_: World, it: Node) => {
@@ -186,6 +186,6 @@ function conclude(world: World, node: Node, what: real.CallChange): void {
   world.heard = real.nextState(world.heard, what);
   world.worker = mayMove || world.heard === "refused" ? "moves" : "done";
   // A current agent that has refused a call must not cost the task its one start.
-  const isWasted = what !== "begin" && node.call === "refused" && node.kind !== "is 0.4.0";
+  const isWasted = what !== "begin" && node.call === "refused" && node.kind !== "is foreign";
   if (isWasted && world.worker === "done") world.wrong = "a refusal counts as a start";
 }

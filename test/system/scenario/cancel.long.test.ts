@@ -46,8 +46,8 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const { id } = await obey.delay({ log });
     await child.seen("etask:task:taken");
 
-    expect(await app.broker.cancel(id, WHO)).toMatchObject({ outcome: "requested" });
-    const end = await app.handle(id).settle({ timeout: HANG_MS });
+    expect(await app.tasks.cancel(id, WHO)).toMatchObject({ outcome: "requested" });
+    const end = await app.tasks.handle(id).settle({ timeout: HANG_MS });
 
     expect(end).toEqual({ state: "cancelled" });
     const view = await app.backend.get(id);
@@ -70,11 +70,11 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const { id } = await gate.delay({ log, gate: `${log}.never` });
     await expect.poll(() => bundle.lines()).toHaveLength(1);
     dying.freeze();
-    await app.broker.cancel(id, { ...WHO, grace: "1h" });
+    await app.tasks.cancel(id, { ...WHO, grace: "1h" });
     await dying.kill(app.store);
     await using other = await WorkerChild.start(url, options);
 
-    const end = await app.handle(id).settle({ timeout: HANG_MS });
+    const end = await app.tasks.handle(id).settle({ timeout: HANG_MS });
 
     expect(end).toEqual({ state: "cancelled" });
     await other.seen("etask:task:rescued");
@@ -89,7 +89,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const waiting = await note.delay({ log });
     const later = await note.delay({ log }, { in: "1s" });
     for (const { id } of [waiting, later]) {
-      expect(await app.broker.cancel(id, WHO)).toMatchObject({ outcome: "cancelled" });
+      expect(await app.tasks.cancel(id, WHO)).toMatchObject({ outcome: "cancelled" });
     }
     const last = await note.delay({ log }, { in: "1500ms" });
     await using _child = await WorkerChild.start(url, { concurrency: 1 });
@@ -105,7 +105,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const { app, url, log } = bundle;
     await using child = await WorkerChild.start(url, { concurrency: 20 });
     const handles = await note.delayMany(Array.from({ length: 100 }, () => ({ log })));
-    const receipts = await Promise.all(handles.map(({ id }) => app.broker.cancel(id, WHO)));
+    const receipts = await Promise.all(handles.map(({ id }) => app.tasks.cancel(id, WHO)));
     const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: HANG_MS })));
 
     for (const [index, { outcome, state }] of receipts.entries()) {

@@ -42,21 +42,21 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const [app] = apps;
     const unique = { unique: "disk/sdb" };
     await using first = await WorkerChild.start(url, {});
-    const handle = await app.enqueue(gate.name, input, unique);
+    const handle = await app.tasks.enqueue(gate.name, input, unique);
     await first.seen("etask:task:taken");
     first.signal("SIGKILL");
     await first.ended();
-    const again = await app.enqueue(gate.name, input, unique);
+    const again = await app.tasks.enqueue(gate.name, input, unique);
     expect(again).toMatchObject({ id: handle.id, created: false });
 
     await first.kill(app.store);
     await using second = await WorkerChild.start(url, {});
     await second.seen("etask:task:taken");
-    expect(await app.enqueue(gate.name, input, unique)).toMatchObject({ id: handle.id });
+    expect(await app.tasks.enqueue(gate.name, input, unique)).toMatchObject({ id: handle.id });
     await writeFile(input.gate, "");
     expect(await again.result({ timeout: HANG_MS })).toEqual({ pid: second.pid });
     expect(await handle.state()).toMatchObject({ attempt: 2, unique: "disk/sdb" });
-    const next = await app.enqueue(gate.name, input, unique);
+    const next = await app.tasks.enqueue(gate.name, input, unique);
     expect(next.created).toBe(true);
     expect(await next.result({ timeout: HANG_MS })).toEqual({ pid: second.pid });
   });
@@ -70,7 +70,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     ];
     for (const claim of claims) {
       const racing = bundle.apps.flatMap((app, a) =>
-        Array.from({ length: CALLS }, (_, n) => app.enqueue("x", a * CALLS + n, claim)),
+        Array.from({ length: CALLS }, (_, n) => app.tasks.enqueue("x", a * CALLS + n, claim)),
       );
       const handles = await Promise.all(racing);
       expect(handles.filter(({ created }) => created)).toHaveLength(1);
@@ -87,7 +87,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const handles = [];
     for (const claim of claims) {
       const calls = apps.flatMap((app) =>
-        Array.from({ length: 4 }, () => app.enqueue(note.name, input, claim)),
+        Array.from({ length: 4 }, () => app.tasks.enqueue(note.name, input, claim)),
       );
       handles.push(...(await Promise.all(calls)));
     }

@@ -15,7 +15,7 @@ export interface PastState {
 export async function* statesAfter(app: App, after: Revision): AsyncGenerator<PastState, void> {
   const ending = new AbortController();
   // The marker is the end of the history: everything before it has been delivered when it comes.
-  const marker = await app.enqueue("history.marker", 0, { queue: "nobody" });
+  const marker = await app.tasks.enqueue("history.marker", 0, { queue: "nobody" });
   const options = { after, signal: ending.signal };
   for await (const { events } of app.store.watch(tasksRange(""), options)) {
     for (const event of events) {

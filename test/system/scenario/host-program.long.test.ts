@@ -207,10 +207,10 @@ describe.each(scenarioStores)("$name", ({ open }) => {
       );
       const { old, app } = both;
       await old.line(/^closed/);
-      const early = app.handle("p").result({ timeout: "1s" });
+      const early = app.tasks.handle("p").result({ timeout: "1s" });
       await expect(early).rejects.toMatchObject({ code: "WAIT_TIMEOUT" });
       old.signal("SIGUSR2");
-      expect(await app.handle("p").result({ timeout: HANG_MS })).toBe("paid");
+      expect(await app.tasks.handle("p").result({ timeout: HANG_MS })).toBe("paid");
       expect(await old.ended).toBe(0);
     });
 
@@ -220,7 +220,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     ])("gives up its permit when %s ends the process", async (_how, stop, end) => {
       await using both = await deploy(stop);
       expect(await both.old.ended).toBe(end);
-      expect(await both.app.handle("p").result({ timeout: HANG_MS })).toBe("paid");
+      expect(await both.app.tasks.handle("p").result({ timeout: HANG_MS })).toBe("paid");
     });
   });
 

@@ -37,7 +37,7 @@ test("30 lost replies to takes and finishes lead to no wrong belief", async () =
     await app.createWorker({ concurrency: 4, leaseTtl: "1m" }).start();
     while (lost.replies < DROPS) {
       const handles = await Promise.all(
-        Array.from({ length: TASKS_AT_ONCE }, () => producer.enqueue(note.name, { log })),
+        Array.from({ length: TASKS_AT_ONCE }, () => producer.tasks.enqueue(note.name, { log })),
       );
       ids.push(...handles.map(({ id }) => id));
       const results = Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })));

@@ -33,7 +33,7 @@ for (const { name, open } of scenarioStores) {
     );
     // The producer's own tasks are bound to the app that was opened last.
     const produce = (count: number) =>
-      Promise.all(Array.from({ length: count }, (_, n) => app.enqueue("quick", { n })));
+      Promise.all(Array.from({ length: count }, (_, n) => app.tasks.enqueue("quick", { n })));
     const { revision: begin } = await app.backend.list({ limit: 1 });
     for (const other of others) await other.createWorker({ concurrency: 20 }).start();
     const pauses: { from: number; to: number }[] = [];
@@ -47,7 +47,7 @@ for (const { name, open } of scenarioStores) {
       }
     })();
     for (let round = 0; round < ROUNDS; round += 1) {
-      await app
+      await app.tasks
         .enqueue("quick", { n: round })
         .then((handle) => handle.result({ timeout: HANG_MS }));
       const { revision: from } = await app.queues.pause("default");

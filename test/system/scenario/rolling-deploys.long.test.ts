@@ -60,7 +60,7 @@ test("1,000 strict orders are charged and shipped once through ten deploys and r
   const unpacked: TaskHandle[] = [];
   const place = async (count: number) => {
     const ids = Array.from({ length: count }, (_, index) => orders.length + index);
-    const placed = await Promise.all(ids.map((id) => app.enqueue("order", id)));
+    const placed = await Promise.all(ids.map((id) => app.tasks.enqueue("order", id)));
     orders.push(...placed);
     unpacked.push(...placed);
     await expect

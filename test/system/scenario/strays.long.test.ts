@@ -32,14 +32,14 @@ async function open() {
 test("strays: a branch that fails before it is waited for ends no process, and is heard of", async () => {
   await using world = await open();
   await using worker = await world.start();
-  const awaited = await world.app.enqueue("branches", "awaited");
-  const forgotten = await world.app.enqueue("branches", "forgotten");
+  const awaited = await world.app.tasks.enqueue("branches", "awaited");
+  const forgotten = await world.app.tasks.enqueue("branches", "forgotten");
   expect(await awaited.result()).toBe("caught the second branch");
   expect(await forgotten.settle()).toMatchObject({
     state: "failed",
     error: { message: "the second branch", cause: { name: "StepFailedError" } },
   });
-  expect(await (await world.app.enqueue("rows", undefined)).result()).toEqual([1, 3]);
+  expect(await (await world.app.tasks.enqueue("rows", undefined)).result()).toEqual([1, 3]);
   worker.signal("SIGTERM");
   await worker.ended;
   expect(worker.text).not.toMatch(/unhandled error|Warning/);
@@ -52,8 +52,8 @@ test.each([
   "strays: what %s throws ends the process as without us, and only its task fails",
   async (_what, how) => {
     await using world = await open();
-    const beside = await world.app.enqueue("beside", undefined);
-    const stray = await world.app.enqueue("stray", undefined);
+    const beside = await world.app.tasks.enqueue("beside", undefined);
+    const stray = await world.app.tasks.enqueue("stray", undefined);
     for (let deaths = 0; deaths < 3; deaths += 1) {
       await using worker = await world.start(how);
       expect(await worker.ended).toBe(1);
@@ -81,9 +81,9 @@ test.each([
 ])("strays: %s decides", async (_what, how, flags) => {
   await using world = await open();
   await using worker = await world.start(how, flags);
-  const stray = await world.app.enqueue("stray", undefined);
+  const stray = await world.app.tasks.enqueue("stray", undefined);
   await worker.line(how === "own" ? /heard by the program/ : /Warning: Error: left alone/);
-  const beside = await world.app.enqueue("beside", undefined);
+  const beside = await world.app.tasks.enqueue("beside", undefined);
   expect(await beside.settle()).toMatchObject({ state: "succeeded" });
   const told = worker.lines.filter((line) => line.includes(`${stray.id} (stray)`));
   expect(told).toHaveLength(1);
@@ -106,7 +106,7 @@ test("strays: nobody listens any more when all workers have stopped", async () =
 
 test("strays: a handler's listener on a shared connection is named, and its crashes count", async () => {
   await using world = await open();
-  const { id } = await world.app.enqueue("listener", undefined);
+  const { id } = await world.app.tasks.enqueue("listener", undefined);
   for (let deaths = 0; deaths < 2; deaths += 1) {
     await using worker = await world.start("connection");
     expect(await worker.ended).toBe(1);

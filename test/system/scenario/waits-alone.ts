@@ -15,8 +15,8 @@ const waits: Record<string, () => Promise<unknown>> = {
   "settle, timeout": async () => (await task.delay()).settle({ timeout: "50ms" }),
   "watch, signal": async () => drainOf((await task.delay()).watch(soon())),
   "backend.watch, signal": () => drainOf(app.backend.watch(soon())),
-  "backend.followLog, signal": async () =>
-    drainOf(app.backend.followLog((await task.delay()).id, soon())),
+  "tasks.followLog, signal": async () =>
+    drainOf(app.tasks.followLog((await task.delay()).id, soon())),
 };
 
 for (const [name, wait] of Object.entries(waits)) {

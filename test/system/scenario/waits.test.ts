@@ -16,7 +16,7 @@ test("a wait with an end keeps its program alive until then, also in memory with
     "settle, timeout: WAIT_TIMEOUT",
     "watch, signal: over",
     "backend.watch, signal: over",
-    "backend.followLog, signal: over",
+    "tasks.followLog, signal: over",
     "done",
   ]);
   assert.equal(status, 0);
@@ -46,7 +46,7 @@ test("waits leave nothing on a signal that lives as long as the program, and war
     await Promise.all(
       handles.flatMap((handle) => [
         handle.result({ timeout: "1h", signal }),
-        app.backend.followLog(handle.id, { signal }).next(),
+        app.tasks.followLog(handle.id, { signal }).next(),
         app.queues.drain("empty", { timeout: "1h", signal }),
         untilOver(handle.watch({ signal })),
       ]),

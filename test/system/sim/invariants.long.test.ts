@@ -89,12 +89,12 @@ class Chaos {
       () => app.broker.update(this.#someId(), { queue: QUEUES[this.#below(2)] ?? "a" }),
       () => this.#remove(app),
       () => this.#byHand(app),
-      () => app.broker.cancel(this.#someId(), { grace: this.#below(5_000) }),
-      () => app.broker.cancel(this.#someId()),
-      () => app.broker.reschedule(this.#someId(), { in: this.#below(5_000) }),
-      () => app.broker.edit(this.#someId(), this.#below(9)),
-      () => app.broker.retry(this.#someId(), { queue: QUEUES[this.#below(2)] ?? "a" }),
-      () => app.broker.retryMany({ queue: QUEUES[this.#below(2)] ?? "a", limit: 5 }),
+      () => app.tasks.cancel(this.#someId(), { grace: this.#below(5_000) }),
+      () => app.tasks.cancel(this.#someId()),
+      () => app.tasks.handle(this.#someId()).reschedule({ in: this.#below(5_000) }),
+      () => app.tasks.handle(this.#someId()).edit(this.#below(9)),
+      () => app.tasks.retry(this.#someId(), { queue: QUEUES[this.#below(2)] ?? "a" }),
+      () => app.tasks.retryMany({ queue: QUEUES[this.#below(2)] ?? "a", limit: 5 }),
       () => this.#control(app),
       () => this.#control(app),
       () => {
@@ -146,7 +146,7 @@ class Chaos {
         const delay = this.#below(4) === 0 ? { in: this.#below(5_000) } : {};
         const unique = this.#below(3) === 0 ? { unique: `u${this.#below(4)}` } : {};
         const options = { id, queue, priority: this.#below(10), ...delay, ...unique };
-        return app.enqueue("chancy", 1, options);
+        return app.tasks.enqueue("chancy", 1, options);
       }),
     );
   }
@@ -185,8 +185,8 @@ class Chaos {
       () => queues.pause(queue),
       () => queues.resume(queue),
       () => queues.resume(queue),
-      () => queues.configure(queue, { order: this.#below(2) === 0 ? "strict" : null }),
-      () => queues.configure(queue, { concurrency: this.#below(2) === 0 ? 2 : null }),
+      () => queues.set(queue, { order: this.#below(2) === 0 ? "strict" : null }),
+      () => queues.set(queue, { concurrency: this.#below(2) === 0 ? 2 : null }),
     ];
     await acts[this.#below(acts.length)]?.();
   }

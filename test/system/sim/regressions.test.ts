@@ -53,8 +53,8 @@ async function promotedAfterStaleReads(world: World, app: App, revision: Revisio
 test("regressions: a promoter that reads an old state does not drop the entry of a task that waits", async () => {
   await using world = createWorld();
   const app = await world.app([echo], { beat: false });
-  const { revision } = await app.enqueue("echo", "hello", { id: "t" });
-  await app.broker.reschedule("t", { in: "5s" });
+  const { revision } = await app.tasks.enqueue("echo", "hello", { id: "t" });
+  await app.tasks.handle("t").reschedule({ in: "5s" });
   await promotedAfterStaleReads(world, app, revision);
 });
 
@@ -62,8 +62,8 @@ test("regressions: a promoter that does not see a new task does not fail it as d
   await using world = createWorld();
   const app = await world.app([echo], { beat: false });
   const revision = await currentRevision(world.store);
-  await app.enqueue("echo", LARGE, { id: "t", in: "5s" });
-  await app.broker.reschedule("t", { in: "6s" });
+  await app.tasks.enqueue("echo", LARGE, { id: "t", in: "5s" });
+  await app.tasks.handle("t").reschedule({ in: "6s" });
   await promotedAfterStaleReads(world, app, revision);
 });
 
@@ -71,7 +71,7 @@ test("regressions: an old read does not drop the deadline of a task that waits",
   await using world = createWorld();
   const app = await world.app([echo], { beat: false });
   const revision = await currentRevision(world.store);
-  await app.enqueue("echo", "hello", { id: "t", expiresIn: "5s" });
+  await app.tasks.enqueue("echo", "hello", { id: "t", expiresIn: "5s" });
   const reads = createStaleStore(world.storage.open());
   reads.stale("task/", revision);
   await beside(
@@ -89,7 +89,7 @@ test("regressions: an old read does not drop the deadline of a task that waits",
 test("regressions: a rescuer that reads an old state does not forget what a dead worker held", async () => {
   await using world = createWorld();
   const app = await world.app([echo], { beat: false });
-  const { revision } = await app.enqueue("echo", "hello", { id: "t" });
+  const { revision } = await app.tasks.enqueue("echo", "hello", { id: "t" });
   await world.drive(app.broker.dequeue("t"));
   const [entry] = (await world.store.range(WORKERS_RANGE)).entries;
   const who = { worker: nameOfKey(entry?.key ?? ""), by: "tester" };
@@ -109,17 +109,17 @@ test("regressions: a waiter that reads an old state after its watch has passed t
   await using world = createWorld();
   const reads = createStaleStore(world.storage.open());
   const app = await world.app([echo], { beat: false, decorate: () => reads.store });
-  const { revision } = await app.enqueue("echo", "hello", { id: "t" });
-  const other = await app.enqueue("echo", "hello", { id: "other" });
+  const { revision } = await app.tasks.enqueue("echo", "hello", { id: "t" });
+  const other = await app.tasks.enqueue("echo", "hello", { id: "other" });
   const first = other.settle();
   const taken = await world.drive(app.broker.dequeue("t"));
   await world.drive(taken?.succeed("done") ?? Promise.resolve());
   reads.stale("task/", revision);
-  const waiting = app.handle("t").settle();
+  const waiting = app.tasks.handle("t").settle();
   await world.until(() => reads.staleReads > 0);
   reads.fresh();
   expect(await world.drive(waiting)).toMatchObject({ state: "succeeded" });
-  await world.drive(app.broker.cancel("other"));
+  await world.drive(app.tasks.cancel("other"));
   await world.drive(first);
 });
 
@@ -128,17 +128,17 @@ test("regressions: whoever waits for a task that was just enqueued is not told t
   const reads = createStaleStore(world.storage.open());
   const app = await world.app([echo], { beat: false, decorate: () => reads.store });
   const revision = await currentRevision(world.store);
-  const handle = await app.enqueue("echo", "hello", { id: "t" });
-  const other = await app.enqueue("echo", "hello", { id: "other" });
+  const handle = await app.tasks.enqueue("echo", "hello", { id: "t" });
+  const other = await app.tasks.enqueue("echo", "hello", { id: "other" });
   const first = other.settle();
   await world.clock.advance(1_000);
   reads.stale("task/t#", revision);
   const waiting = handle.settle();
   await world.until(() => reads.staleReads > 0);
   reads.fresh();
-  await world.drive(app.broker.cancel("t"));
+  await world.drive(app.tasks.cancel("t"));
   expect(await world.drive(waiting)).toEqual({ state: "cancelled" });
-  await world.drive(app.broker.cancel("other"));
+  await world.drive(app.tasks.cancel("other"));
   await world.drive(first);
 });
 
@@ -147,7 +147,7 @@ test("regressions: a worker that does not see the spec of a large task does not 
   const reads = createStaleStore(world.storage.open());
   const app = await world.app([echo], { beat: false, decorate: () => reads.store });
   const revision = await currentRevision(world.store);
-  await app.enqueue("echo", LARGE, { id: "t" });
+  await app.tasks.enqueue("echo", LARGE, { id: "t" });
   reads.stale("task/t#spec", revision);
   await world.drive(app.createWorker().start());
   await world.until(() => reads.staleReads > 0);
@@ -159,14 +159,14 @@ test("regressions: an old read of its holder does not give a unique key away twi
   await using world = createWorld();
   const app = await world.app([echo], { beat: false });
   const revision = await currentRevision(world.store);
-  const first = await app.enqueue("echo", "hello", { unique: "k" });
+  const first = await app.tasks.enqueue("echo", "hello", { unique: "k" });
   const reads = createStaleStore(world.storage.open());
   const other = await world.app([echo], { beat: false, decorate: () => reads.store });
   reads.stale("task/", revision);
-  const refused = other.enqueue("echo", "hello", { unique: "k" });
+  const refused = other.tasks.enqueue("echo", "hello", { unique: "k" });
   await expect(world.drive(refused)).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
   reads.fresh();
-  const joined = await world.drive(other.enqueue("echo", "hello", { unique: "k" }));
+  const joined = await world.drive(other.tasks.enqueue("echo", "hello", { unique: "k" }));
   expect(joined).toMatchObject({ id: first.id, created: false });
 });
 
@@ -186,13 +186,13 @@ test("regressions: a large task that is cancelled before it starts gives its uni
   const reads = createStaleStore(world.storage.open());
   const app = await world.app([echo], { beat: false, decorate: () => reads.store });
   const revision = await currentRevision(world.store);
-  await app.enqueue("echo", LARGE, { id: "t", unique: "k" });
+  await app.tasks.enqueue("echo", LARGE, { id: "t", unique: "k" });
   // It cannot be started while its spec is not to be seen.
   reads.stale("task/t#spec", revision);
   const worker = app.createWorker();
   await world.drive(worker.start());
   await world.until(() => reads.staleReads > 0);
-  await world.drive(app.broker.cancel("t", { grace: 0 }));
+  await world.drive(app.tasks.cancel("t", { grace: 0 }));
   await world.clock.advance(100);
   reads.fresh();
   await world.until(async () => (await app.backend.get("t"))?.state === "cancelled");
@@ -203,7 +203,7 @@ test("regressions: an old read of a shard hides no task from its worker", async 
   await using world = createWorld();
   const producer = await world.app([], { beat: false });
   const before = await currentRevision(world.store);
-  const handle = await producer.enqueue("echo", "hello");
+  const handle = await producer.tasks.enqueue("echo", "hello");
   const reads = createStaleStore(world.storage.open());
   const app = await world.app([echo], { decorate: () => reads.store });
   reads.stale("ready/", before);

@@ -163,7 +163,7 @@ test("regressions: a read from before a step existed does not count as its end",
   await using world = createWorld();
   const before = await currentRevision(world.store);
   const app = await world.app([], { beat: false });
-  await app.enqueue("echo", "hello", { id: "t/step" });
+  await app.tasks.enqueue("echo", "hello", { id: "t/step" });
   const reads = createStaleStore(world.storage.open());
   await currentRevision(reads.store);
   reads.stale("task/", before);
@@ -183,7 +183,7 @@ test("regressions: a task with expiresIn goes on if a signal comes just as it fi
       const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
       if (!isSent && keys.includes("step/t#go")) {
         isSent = true;
-        await other.handle("t").signal(go, "now");
+        await other.tasks.handle("t").signal(go, "now");
       }
       return this.below.commit(parts);
     }

@@ -1,0 +1,89 @@
+/** The examples and the manual's programs of the previous release work with this one. */
+import { readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { SAYS } from "../../repo/demo/example-ends.ts";
+import {
+  complaintsAboutCommands,
+  expectProgramsToEnd,
+  expectTestsToPass,
+  run,
+  writeManual,
+} from "../../repo/docs/manual-project.ts";
+import { type Page, pageOf } from "../../repo/docs/pages.ts";
+import type { Project } from "../../repo/docs/project.ts";
+import { compileSnippets, snippetsOf } from "../../repo/docs/snippets.ts";
+import { SESSION_MS_MAX } from "../../repo/docs/terminal.ts";
+import { textOf } from "../../repo/tidy/files.ts";
+import { openFolder } from "../../support/program.ts";
+import { copyFromRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
+
+/** What that manual shows and no longer works, each with its upgrade step in the changelog. */
+const BREAKS: Readonly<Record<string, string>> = {
+  "app.enqueue": "`app.tasks.enqueue`",
+  "app.handle": "`app.tasks.handle`",
+  "app.broker.edit(id, value)": "`app.tasks.edit(id, { input })`",
+  "queues.configure": "`app.queues.set`",
+};
+
+let pages: Page[];
+let project: Project;
+
+async function readManual(): Promise<Page[]> {
+  await using folder = await openFolder();
+  await copyFromRelease(PREVIOUS_RELEASE, ["README.md", "docs", "skills"], folder.path);
+  const paths = await readdir(folder.path, { recursive: true });
+  const read = async (path: string) =>
+    pageOf(path, await readFile(join(folder.path, path), "utf8"));
+  return await Promise.all(
+    paths
+      .filter((path) => path.endsWith(".md"))
+      .sort()
+      .map(read),
+  );
+}
+
+beforeAll(async () => {
+  pages = await readManual();
+  project = await writeManual(pages);
+  await copyFromRelease(PREVIOUS_RELEASE, ["examples"], project.folder);
+  const examples = join(project.folder, "examples");
+  await writeFile(join(examples, "package.json"), '{ "type": "module" }');
+  // One needs its own packages, and the other a script of the repository.
+  for (const path of ["assistant", "observability/prometheus.ts"]) {
+    await rm(join(examples, path), { recursive: true });
+  }
+}, SESSION_MS_MAX);
+
+afterAll(() => project?.[Symbol.asyncDispose]());
+
+const SESSION = { timeout: SESSION_MS_MAX };
+
+test("previous release: its programs and examples compile", SESSION, async () => {
+  expect(project.programs.length).toBeGreaterThan(100);
+  expect(await run(["tsc", "-p", "."], project.folder)).toEqual({ code: 0, said: "" });
+});
+
+test("previous release: its programs run", SESSION, () => expectProgramsToEnd(project));
+
+test("previous release: its tests pass", SESSION, () => expectTestsToPass(project));
+
+test.each(Object.entries(SAYS))("previous release: its example %s runs", async (name, says) => {
+  await using folder = await openFolder();
+  const env = { ETASK_STORE: `embedded:${folder.path}` };
+  const { code, said } = await run(["tsx", `examples/${name}`], project.folder, env);
+  expect(code, said).toBe(0);
+  expect(said).toMatch(new RegExp(says, "m"));
+});
+
+test("previous release: its commands and inline code break only as listed", SESSION, async () => {
+  const failures = await compileSnippets(pages.flatMap(snippetsOf));
+  const broken = [...failures.map(({ text }) => text), ...complaintsAboutCommands(pages)];
+  expect(broken.sort()).toEqual(Object.keys(BREAKS).sort());
+});
+
+test("previous release: each break has its upgrade step", () => {
+  const [, section = ""] = textOf("CHANGELOG.md").split(`### Upgrading from ${PREVIOUS_RELEASE}`);
+  const [steps = ""] = section.split(/^#/m);
+  expect(Object.values(BREAKS).filter((step) => !steps.includes(step))).toEqual([]);
+});
