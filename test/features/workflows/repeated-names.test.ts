@@ -498,6 +498,70 @@ test("repeated names: a rerun of a wait passes after a step that runs again", as
   expect(flow.effects).toEqual(["send a", "send b"]);
 });
 
+test.each([[["go"]], [["go", "confirm"]]])(
+  "repeated names: a rerun of %j passes if a kept step has ended during the wait",
+  async (waits) => {
+    await using flow = await start(async (ctx, { send }) => {
+      await ctx.step("reserve", () => {}, { undo() {} });
+      const asked = ctx.waitFor(go);
+      await ctx.step("ask", () => {});
+      const answers = [await asked];
+      for (const as of waits.slice(1)) answers.push(await ctx.waitFor(go, { as }));
+      for (const user of "ab") await ctx.run(send, user);
+      return !answers.includes("no") || fail();
+    });
+    const answer = async (value: string) => {
+      await flow.end();
+      for (const _ of waits) await flow.handle.signal(go, value);
+      return flow.end();
+    };
+    await answer("no");
+    await flow.retry({ rerun: waits });
+    expect(await answer("yes")).toMatchObject({ result: true });
+    expect(flow.effects).toEqual(["send a", "send b"]);
+  },
+);
+
+test("repeated names: a rerun of a callback passes if the step that sent its token is kept", async () => {
+  let token = "";
+  await using flow = await start(async (ctx, { send }) => {
+    const approval = await ctx.callback<string>("approve");
+    token = approval.token;
+    await ctx.step("ask", () => {});
+    const answer = await approval.result();
+    for (const user of "ab") await ctx.run(send, user);
+    return answer === "yes" || fail();
+  });
+  const answer = async (value: string) => {
+    await flow.end();
+    await flow.world.drive(flow.app.callbacks.complete(token, value));
+    return flow.end();
+  };
+  await answer("no");
+  await flow.retry({ rerun: ["approve"] });
+  expect(await answer("yes")).toMatchObject({ result: true });
+  expect(flow.effects).toEqual(["send a", "send b"]);
+});
+
+test("repeated names: a rerun of two waits that end in another order is refused", async () => {
+  const stop = defineSignal<string>("stop");
+  const run = async (ctx: TaskContext, { send }: Kit) => {
+    await ctx.step("reserve", () => {}, { undo() {} });
+    const branches = [go, stop].map(async (it) => ctx.run(send, await ctx.waitFor(it)));
+    await Promise.all([...branches, ctx.step("ask", () => {})]);
+    fail();
+  };
+  await using flow = await start(run, { replay: "lenient" });
+  const answer = async (...signals: (typeof go)[]) => {
+    await flow.end();
+    for (const signal of signals) await flow.handle.signal(signal, signal.name);
+    return flow.end();
+  };
+  await answer(go, stop);
+  await flow.retry({ rerun: ["go", "stop"] });
+  expect(await answer(stop, go)).toMatchObject(refused(/another step/));
+});
+
 test.each(["before", "inside"])(
   "repeated names: without strict replay, a step that a deploy adds %s the loop shifts nothing",
   async (where) => {

@@ -54,3 +54,8 @@ test.each([
   const { findings } = await runPlan(planFor(seed, modesOf(seed, { mixed: true })));
   expect(findings.map(findingText)).toEqual([]);
 });
+
+test("a use may follow a repeated callback whose link a retry has kept", async () => {
+  const { findings } = await runPlan(planFor(143, { repeats: true }));
+  expect(findings.map(findingText)).toEqual([]);
+});

@@ -24,7 +24,7 @@ import { acceptedKeys } from "./divergence-accepted.ts";
 import { isSamePosition } from "./divergence-records.ts";
 import type { StepFields } from "./journal.ts";
 import { isRerunStep } from "./retry-changes.ts";
-import type { Engine } from "./step.ts";
+import type { Engine, Step } from "./step.ts";
 
 /** A workflow that tells which event the handler is responding to. */
 export interface DeliveringWorkflow extends Engine {
@@ -45,9 +45,19 @@ export class MovedUses {
   readonly #workflow: DeliveringWorkflow;
   /** By the key of the requested step. A record has only the latest position, not this one. */
   readonly #causes = new Map<string, Cause>();
+  /** The position that the last event had before a retry, if the order of events is the same. */
+  #formerPosition: Position = START;
 
   constructor(workflow: DeliveringWorkflow) {
     this.#workflow = workflow;
+  }
+
+  /** Called as the handler receives the end of a step or race. */
+  noteEvent(step: Step): void {
+    const { lastEvent } = this.#workflow.history;
+    const [, , count] = lastEvent;
+    const isPlacedAnew = count > 0 && this.#isRepeated(step);
+    this.#formerPosition = isPlacedAnew ? following(this.#formerPosition) : lastEvent;
   }
 
   noteRequest(key: string): void {
@@ -71,7 +81,7 @@ export class MovedUses {
   #followsOtherEvent(stored: StoredStep, askedAfter: Position): boolean {
     const { record } = stored;
     const workflow = this.#workflow;
-    const { history, steps, open, journal, host, prefix } = workflow;
+    const { history, steps, open, host, prefix } = workflow;
     if (this.isSameEvent(askedAfter, history.lastEvent)) return false;
     // A late request has the position of whichever event came last during the I/O.
     if (followsIo(record) && isSamePosition(askedAfter, history.last)) return false;
@@ -89,14 +99,19 @@ export class MovedUses {
     if (this.#followsAddedSteps(stored, askedAfter)) return false;
 
     // A wait or map that a retry repeats gets a new position, which does not name it. If no other
-    // step is open, its old position followed its request directly.
+    // step is open, its old position followed the event before it, or its request directly.
     const cause = steps.get(workflow.lastDelivered);
-    const isRepeated =
-      cause && (isRerunStep(workflow, cause.key) || (cause.kind === "tasks" && journal.retry));
     const isAlone = [...open].every(({ requestedAt }) => compare(requestedAt, history.last) >= 0);
-    if (!isRepeated || !isAlone) return true;
+    if (!cause || !this.#isRepeated(cause) || !isAlone) return true;
+    if (isSamePosition(askedAfter, this.#formerPosition)) return false;
     const requests = [cause.requestedAt, this.#causes.get(cause.key)?.event ?? cause.requestedAt];
     return !requests.some((request) => isSamePosition(askedAfter, following(request)));
+  }
+
+  /** Whether a retry may have made this step end again. */
+  #isRepeated({ key, kind }: Step): boolean {
+    const workflow = this.#workflow;
+    return isRerunStep(workflow, key) || (kind === "tasks" && workflow.journal.retry !== undefined);
   }
 
   /**

@@ -35,6 +35,7 @@ import {
 } from "./misuse.ts";
 import { type DeliveringWorkflow, followsIo, MovedUses, storedUse } from "./moved-uses.ts";
 import { isRerunStep } from "./retry-changes.ts";
+import type { Step } from "./step.ts";
 
 /** The members of a workflow that numbering needs. */
 interface NumberedWorkflow extends DeliveringWorkflow {
@@ -105,6 +106,11 @@ export class RepeatedNames {
     const { askedAfter: after } = fields;
     if (!after || !followsIo(fields)) return;
     if (!this.#io || compare(after, this.#io.after) < 0) this.#io = { step, after };
+  }
+
+  /** Called as the handler receives the end of a step or race. */
+  noteEvent(step: Step): void {
+    this.#moves.noteEvent(step);
   }
 
   /**

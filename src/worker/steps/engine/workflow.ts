@@ -428,6 +428,7 @@ export class Workflow implements Engine {
       if (isFatalResult(step, error, event.position)) return this.#failWith(error);
       this.host.onDeliver();
       this.lastDelivered = step.key;
+      this.names.noteEvent(step);
       this.host.streams?.onDeliver(step.key);
       // A race settles only after its losers are undone. All other steps settle at once.
       const losersUndone = step.work.onDeliver?.();
