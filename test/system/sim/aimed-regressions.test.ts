@@ -50,6 +50,7 @@ test.each([
   ["a frozen worker's attempt may time out as it learns of its lost lease", 113938008],
   ["two refused uses side by side are both awaited", 140000151],
   ["discarded signals may be deleted after their task", 140000467],
+  ["an old read does not hide a signal from a timeout", 233681905],
 ])("%s", async (_rule, seed) => {
   const { findings } = await runPlan(planFor(seed, modesOf(seed, { mixed: true })));
   expect(findings.map(findingText)).toEqual([]);

@@ -3,7 +3,7 @@ import { cancelOrphan } from "../../../src/broker/moves/cancel.ts";
 import { type Part, put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange } from "../../../src/store/range.ts";
-import type { RangeOptions } from "../../../src/store/store.ts";
+import type { RangeOptions, WatchOptions } from "../../../src/store/store.ts";
 import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -170,6 +170,45 @@ test("regressions: a read from before a step existed does not count as its end",
   await expect(cancelOrphan(reads.store, world, "t/step")).rejects.toMatchObject({
     code: "STORE_UNAVAILABLE",
   });
+});
+
+test.each([
+  ["a signal", "mail/t#"],
+  ["the end of a child", "task/t/child#"],
+])("regressions: an old read does not let a timer overtake %s", async (what, prefix) => {
+  await using world = createWorld();
+  const go = defineSignal<string>("go");
+  const sendsAt = world.clock.now() + 990;
+  const untilSent = () => world.clock.sleep(sendsAt - world.clock.now());
+  const child = defineTask({ name: "child", run: () => untilSent().then(() => "in time") });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) =>
+      what === "a signal"
+        ? ctx.waitFor(go, { timeout: "1s" })
+        : Promise.race([ctx.run(child, undefined, { queue: "other" }), ctx.sleep("limit", "1s")]),
+  });
+  class LateWatches extends PassingStore {
+    override async *watch(range: KeyRange, options: WatchOptions) {
+      for await (const batch of this.below.watch(range, options)) {
+        if (world.clock.now() >= sendsAt) await world.clock.sleep(100);
+        yield batch;
+      }
+    }
+  }
+  const reads = createStaleStore(new LateWatches(world.storage.open()));
+  const app = await world.app([flow, child], { beat: false, decorate: () => reads.store });
+  const other = await world.app([child], { beat: false });
+  await world.drive(app.createWorker({ queues: ["default"], awake: "5s" }).start());
+  await world.drive(other.createWorker({ queues: ["other"] }).start());
+  await app.enqueue("flow", undefined, { id: "t" });
+  await world.clock.advance(sendsAt - 1 - world.clock.now());
+  reads.stale(prefix, await currentRevision(world.store), 1);
+  await world.clock.advance(1);
+  if (what === "a signal") await other.handle("t").signal(go, "in time");
+  await world.clock.advance(1_000);
+  expect(reads.staleReads).toBe(1);
+  expect(await other.tasks.get("t")).toMatchObject({ result: "in time" });
 });
 
 test("regressions: a task with expiresIn goes on if a signal comes just as it first sleeps", async () => {

@@ -15,6 +15,9 @@ import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
+import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
+import { del } from "../../../store/part.ts";
+import { unusedKey } from "../../../task/keys/step-keys.ts";
 import { following, latest, START } from "../../../task/steps/history-position.ts";
 import type { LateBranches } from "../heuristics/late-branches.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
@@ -76,6 +79,8 @@ export class Loop implements StepLoop {
   #isWaitingForSkippedStep = false;
   #hasCancelledTasks = false;
   #wokeAt = NEVER_WOKE;
+  /** When {@link #catchUp} last sent its commit. */
+  #caughtUpAt: number | undefined;
 
   constructor(workflow: LoopWorkflow) {
     this.#workflow = workflow;
@@ -231,6 +236,10 @@ export class Loop implements StepLoop {
       isStopping: host.isStopping,
       hasLostLease: host.hasLostLease === true,
       wokeAt: this.#wokeAt,
+      // A store whose watches are lossless never gives a stale read. The take was a commit too.
+      caughtUpAt: host.store.hasLosslessWatches
+        ? Number.POSITIVE_INFINITY
+        : (this.#caughtUpAt ?? host.attempt.state.takenAt ?? 0),
       msUntilSleep: () => host.slot.msUntilSleep(idleMs),
       holdMs: (at) => (undos.phase === "undo" ? 0 : lateBranches.holdMsOrGiveUp(at, idleMs)),
       isDry: host.isDry === true,
@@ -262,6 +271,8 @@ export class Loop implements StepLoop {
       }
       case "read":
         return this.#read(action.steps);
+      case "catch up":
+        return this.#catchUp();
       case "record":
         return this.#record(action.step, action.cause);
       case "store timer again":
@@ -306,6 +317,18 @@ export class Loop implements StepLoop {
       },
     };
     return mapConcurrent(steps, async (step) => step.work.read?.(reading));
+  }
+
+  /**
+   * A read may lack the writes of other processes, but is never older than this process's latest
+   * commit (`store/fresh-reads.ts`). So this commits nothing, and has the open steps read again.
+   */
+  async #catchUp(): Promise<void> {
+    const { store, attempt, runtime, giveUp } = this.#workflow.host;
+    this.#caughtUpAt = runtime.clock.now();
+    const part = { guards: [], writes: [del(unusedKey(attempt.id))] };
+    await commitUntilKnown(store, [part], runtime, giveUp);
+    markStepsUnread(this.#workflow);
   }
 
   /** Records a step's end as the next event of the history. */

@@ -15,6 +15,7 @@ const RUN: RunStatus = {
   fence: 10,
   journal: "saved",
   wokeAt: 1,
+  caughtUpAt: 800,
 
   isWorking: false,
   isCancelled: false,
@@ -71,6 +72,9 @@ const CASES: [what: string, steps: Named[], action: string, run?: Partial<RunSta
   ["a signal in time beats a due timer", [sleep("t", 600), signal("s", 20)], "record s"],
   ["a timer beats a late signal", [sleep("t", 400), signal("s", 20)], "record t"],
   ["an earlier signal beats a later request", [sleep("t", 400, 21), signal("s", 20)], "record s"],
+  ["a timer does not trust older reads", [sleep("t", 900), open("s")], "catch up"],
+  ["a timer that was due at the take does", [sleep("t", 800), open("s")], "record t"],
+  ["a timer alone needs no read", [sleep("t", 900)], "record t"],
   ["a timer never ends early", [sleep("t", 1_500), signal("s", 20, 2_000)], "store timer again t"],
   [
     "a wait that has lost takes no signal",

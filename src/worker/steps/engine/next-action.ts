@@ -48,6 +48,8 @@ export interface RunStatus {
   readonly hasLostLease: boolean;
   /** When the handler last stopped waiting. */
   readonly wokeAt: number;
+  /** Reads are known to show all that was stored before this time, by whichever process. */
+  readonly caughtUpAt: number;
   /** How much longer the handler may stay in memory without any change. */
   msUntilSleep(): number;
   /**
@@ -78,6 +80,8 @@ export type Action =
   /** Reads whether a signal has come for a recorded wait that the handler has skipped. */
   | { readonly do: "read signal"; readonly wait: RecordedStep }
   | ({ readonly do: "pause" } & Divergence)
+  /** Makes sure that the next reads show all that has been stored so far. */
+  | { readonly do: "catch up" }
   | { readonly do: "flush" | "set unused since to false" | "begin undos" }
   /** These end the attempt. `discard` releases the task without storing the handler's requests. */
   | { readonly do: "sleep" | "release" | "discard" | "cancel" };
@@ -208,6 +212,9 @@ function nextEvent(steps: readonly Step[], run: RunStatus, now: number): Action 
   const timerStep = timerBefore(first?.state, steps);
   const due = timerStep?.timer?.due ?? Number.POSITIVE_INFINITY;
   const isDue = due <= now;
+  // A timer wins if the reads show no event, so they must not be older than its due time.
+  const mayMissEvent = isDue && !first && run.caughtUpAt < due;
+  if (mayMissEvent && inState(steps, "open").some(isWanted)) return { do: "catch up" };
   // First read the steps that were last seen before the candidate: one may have ended earlier.
   const read = first
     ? readStale(steps, { revision: first.state.revision })
