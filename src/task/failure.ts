@@ -2,10 +2,9 @@
  * Converts between thrown errors and the JSON in which the store keeps them, {@link TaskFailure}.
  * Other folders also import the error classes and the helpers for failures from here.
  */
-import { isDeepStrictEqual, types } from "node:util";
+import { types } from "node:util";
 import { withoutUrlPasswords } from "../base/security/url-passwords.ts";
 import { shortened } from "../base/text/printable.ts";
-import { unlessThrows } from "../base/unless-throws.ts";
 import { copyJson } from "../base/values/json.ts";
 import { isError } from "../base/values/thrown.ts";
 import { factsIn, statedFacts, withFacts } from "./failure-facts.ts";
@@ -110,7 +109,6 @@ export function failureOf(
     ...(fields && { fields }),
     ...(errors.length > 0 ? { errors } : undefined),
     ...(isFinal && { isFinal }),
-    ...(inner && hasChangedCause(thrown) && { isCauseChanged: true }),
   };
 }
 
@@ -143,7 +141,7 @@ function errorLine({ name, message, cause, code = cause?.code }: TaskFailure): s
 }
 
 /** An error and its causes, down to the root cause. */
-function chainOf(error: unknown): unknown[] {
+export function chainOf(error: unknown): unknown[] {
   const chain = [error];
   for (let last = error; chain.length <= CAUSES_READ_MAX && isError(last); chain.push(last)) {
     last = safeField(last, "cause");
@@ -164,24 +162,6 @@ function isMarkedFinal(error: unknown): boolean {
   const code = safeField(error, "code");
   if (code === "FINAL_ERROR" || rebuiltFinal.has(error)) return true;
   return safeField(error, "final") === true && code !== "STEP_FAILED";
-}
-
-/** The errors of failed steps, each with the failure from which its cause was rebuilt. */
-const recordedCauses = new WeakMap<object, TaskFailure>();
-
-/** Lets {@link failureOf} notice if the cause of `error` no longer equals `failure`. */
-export function noteRecordedCause(error: Error, failure: TaskFailure): void {
-  recordedCauses.set(error, failure);
-}
-
-function hasChangedCause(error: Error): boolean {
-  const recorded = recordedCauses.get(error);
-  if (!recorded) return false;
-  // A comparison of errors would skip their codes and stacks.
-  const contentOf = (cause: unknown) =>
-    chainOf(cause).map((each) => [each, Object(each).code, Object(each).stack]);
-  const original = contentOf(rebuildError(recorded));
-  return !unlessThrows(() => isDeepStrictEqual(contentOf(error.cause), original));
 }
 
 function aggregatedErrorsOf(thrown: Error): TaskFailure[] {

@@ -42,8 +42,8 @@ export interface TaskFailure {
    * was final, although the task failed with the reason `no-retry`.
    */
   readonly isFinal?: boolean;
-  /** @internal On a failed step's error: a `catch` has replaced or edited its cause. */
-  readonly isCauseChanged?: boolean;
+  /** @internal The fields that a `catch` has removed from a step's error, or changed. */
+  readonly withheld?: readonly string[];
   /** @internal With a codec: the whole failure, of which the other fields are a summary. */
   readonly encoded?: unknown;
 }

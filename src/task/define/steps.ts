@@ -7,13 +7,7 @@ import type { Arrived } from "../../base/async/arrived.ts";
 import { EtaskError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
-import {
-  type CopiedCause,
-  type FailureHints,
-  noteRecordedCause,
-  rebuildError,
-  type TaskFailure,
-} from "../failure.ts";
+import { type CopiedCause, type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
 import { withFacts } from "../failure-facts.ts";
 import type { Callback, CallbackOptions } from "./callback.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
@@ -302,6 +296,5 @@ export class StepFailedError extends EtaskError implements FailureHints {
     this.id = id;
     if (failure.noAlert) this.noAlert = true;
     withFacts(this, { step });
-    noteRecordedCause(this, failure);
   }
 }

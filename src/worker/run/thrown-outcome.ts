@@ -22,6 +22,7 @@ import { pauseAfterThrow } from "../steps/engine/pause.ts";
 import { neverAwaited } from "../steps/engine/unawaited.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
+import { withWithheld } from "./reported-error.ts";
 import { type DeployDeps, snoozeRefusedInput } from "./rolling-deploy.ts";
 import {
   stepVerdict,
@@ -80,7 +81,10 @@ export function outcomeOfError(run: AttemptRun, deps: ThrownDeps, thrown: unknow
   if (run.hasExceededDeadline) return totalTimeoutVerdict(verdictInput(run, deps));
   const snoozed =
     snoozeRefusedInput(run, deps, thrown) ?? snoozeIfWorkerTrouble(run, deps.runtime, thrown);
-  return snoozed ?? verdictOf(verdictInput(run, deps), thrown, run.aborted === "timeout");
+  if (snoozed) return snoozed;
+  const outcome = verdictOf(verdictInput(run, deps), thrown, run.aborted === "timeout");
+  if (!run.reportToMiddleware || !("error" in outcome)) return outcome;
+  return { ...outcome, error: withWithheld(run, outcome.error, thrown) };
 }
 
 /**

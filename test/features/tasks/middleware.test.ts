@@ -399,6 +399,9 @@ const SCRUBS: Record<string, (error: { cause: Cause }) => unknown> = {
   "deletes a field": ({ cause }) => delete cause.request,
   "deletes a nested field": ({ cause }) => delete cause.request?.card,
   "replaces the inner cause": ({ cause }) => Object.assign(cause, { cause: undefined }),
+  "throws an error of its own": () => {
+    throw new StepFailedError("charge", { name: "Error", message: "Declined." });
+  },
   "edits the inner stack": ({ cause }) => Object.assign(cause.cause, { stack: "none" }),
 };
 
@@ -429,6 +432,24 @@ test.each(Object.keys(SCRUBS).flatMap((scrub) => [false, true].map((undo) => ({ 
     expect(inspect(reported, { depth: 9, showHidden: true })).not.toContain("card-4242");
   },
 );
+
+test("middleware: a cause keeps the fields that a catch has left alone", async () => {
+  await using world = createWorld();
+  const declined = Object.assign(new FinalError("Declined."), { reason: "stolen", card: "4242" });
+  const order = defineTask({
+    name: "order",
+    run: (_: undefined, ctx) =>
+      ctx
+        .step("charge", () => Promise.reject(declined))
+        .catch((error) => {
+          Object.assign(error.cause, { message: "Order 7: declined.", card: undefined });
+          throw error;
+        }),
+  });
+  const { cause } = await reportedFailure(world, order);
+  expect(cause).toMatchObject({ message: "Order 7: declined.", reason: "stolen" });
+  expect(cause).not.toHaveProperty("card");
+});
 
 test("middleware: it may rename a failed step's error, as may a catch", async () => {
   await using world = createWorld();
