@@ -165,5 +165,7 @@ test("payload: a value that is only counted has a lower bound for its size, and 
   expect(messageFor(100)).toContain(`is ${JSON.stringify(points(100)).length} bytes`);
   const [, least] = /is at least (\d+) bytes.*raise payloadBytesMax/.exec(messageFor(80_000)) ?? [];
   expect(Number(least) / JSON.stringify(points(80_000)).length).toSatisfy((r) => r > 0.8 && r <= 1);
+  const chinese = Array.from({ length: 1_000 }, () => "任".repeat(1_000));
+  expect(() => outputOf(chinese, rules)).toThrow(/pass a reference\.$/);
   expect(messageFor(120_000)).toMatch(/more than 2000000 bytes.*pass a reference\.$/);
 });

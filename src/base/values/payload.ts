@@ -198,6 +198,7 @@ class Copier {
   /** The objects being copied, from the outermost to the innermost. */
   readonly #ancestors: object[] = [];
   readonly #path: (string | number)[] = [];
+  readonly #cutAtBytes: number;
   readonly #giveUpAtBytes: number;
   readonly bytesMax: number;
   bytesAtLeast = 0;
@@ -211,6 +212,7 @@ class Copier {
     this.#rules = rules;
     this.#isOutput = isOutput;
     this.bytesMax = cappedBytes(rules, allowedBytes(rules.bytesMax));
+    this.#cutAtBytes = this.bytesMax + COPIED_EXCESS_BYTES;
     this.#giveUpAtBytes = Math.max(MEASURED_FACTOR * this.bytesMax, ceilingOf(rules.bytesMax));
   }
 
@@ -218,7 +220,7 @@ class Copier {
   copy(value: unknown): unknown {
     switch (typeof value) {
       case "string":
-        this.#count(value.length + 2, value.length * CHARACTER_BYTES_MAX + 2);
+        this.#count(this.#bytesOf(value) + 2, value.length * CHARACTER_BYTES_MAX + 2);
         return value;
       case "number":
         this.#count(this.isCut ? String(value).length : 1, NUMBER_BYTES_MAX);
@@ -289,16 +291,15 @@ class Copier {
   #copyList(list: readonly unknown[]): unknown[] {
     // Counts commas and the nulls of holes, so that a very long list is refused before it is read.
     this.#count(Math.max(0, list.length - 1), 5 * list.length);
-    // An array that grows has room for 17 items at once.
-    const copy: unknown[] = new Array(this.#keepsCopying() ? list.length : 0);
+    const copy: unknown[] = [];
     for (let index = 0; index < list.length; index += 1) {
       this.#path.push(index);
-      const isKept = this.#keepsCopying();
       const item = this.copy(list[index]) ?? null;
-      if (isKept) copy[index] = item;
+      if (this.#keepsCopying()) copy.push(item);
       this.#path.pop();
     }
-    return copy;
+    // An array that has grown has room for at least 17 items, which adds up in a large value.
+    return this.bytesAtLeast > COPIED_EXCESS_BYTES ? copy.slice() : copy;
   }
 
   /** Refuses a class instance, unless this is an output and its fields hold its content. */
@@ -315,19 +316,15 @@ class Copier {
     if (!isPlain(value)) this.#admitInstance(value);
     const copy: Record<string, unknown> = {};
     for (const key of Object.keys(value)) {
-      if (key === PUT_OFF_FIELD) {
-        this.#refuseWaitInResult();
-        continue;
-      }
+      if (key === PUT_OFF_FIELD) this.#refuseWaitInResult();
       this.#path.push(key);
       if (key === "__proto__" || key === ENVELOPE_FIELD) {
         throw this.notJson("a field with a reserved name", "rename it");
       }
-      const isKept = this.#keepsCopying();
       const member = this.copy(value[key]);
       if (member !== undefined) {
         this.#count(key.length + 3, key.length * CHARACTER_BYTES_MAX + 4);
-        if (isKept) copy[key] = member;
+        if (this.#keepsCopying()) copy[key] = member;
       }
       this.#path.pop();
     }
@@ -355,10 +352,17 @@ class Copier {
     return this.notJson("a circular reference", "an object must not contain itself");
   }
 
-  /** Whether the next member still goes into the copy. */
+  /** Whether a member still goes into the copy. */
   #keepsCopying(): boolean {
-    this.isCut = this.bytesAtLeast > this.bytesMax + COPIED_EXCESS_BYTES;
-    return !this.isCut;
+    if (this.bytesAtLeast <= this.#cutAtBytes) return true;
+    this.isCut = true;
+    return false;
+  }
+
+  /** At least the size of a text. It is exact in a value that is too large, for the advice. */
+  #bytesOf(text: string): number {
+    const isTooLarge = this.bytesAtLeast + text.length > this.bytesMax;
+    return isTooLarge ? Buffer.byteLength(text) : text.length;
   }
 
   #count(atLeast: number, atMost: number): void {
