@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { extname, join, relative, resolve } from "node:path";
@@ -10,6 +10,7 @@ const CODE = /\.([cm]?[jt]sx?|vue|svelte|astro)$|^[jt]sconfig.*\.json$/i;
 const IGNORED = /^\.(?!github$|.*\.js$)|^node_modules$/;
 /** A relative path that leads to another package. */
 const FOREIGN = /(^|[\\/])(\.\.|node_modules)[\\/]/;
+const GLOB_IN_DOT_FOLDER = /^(\.[^\\/*]+)[\\/].*\*/;
 const BETWEEN_WORDS = /[\s"'=;&|()<>]+/;
 const FOLDERS_MAX = 1_000;
 
@@ -37,9 +38,14 @@ export async function hasCode(root: string, scripts: readonly unknown[]): Promis
 function namesCode(root: string, script: string): boolean {
   const words = script.split(BETWEEN_WORDS);
   const require = createRequire(resolve(root, "package.json"));
-  return words.some((word) => {
-    const path = resolve(root, word);
-    const file = !FOREIGN.test(relative(root, path)) && unlessThrows(() => require.resolve(path));
+  const folders = [".", ...words.filter((_, index) => words[index - 1] === "cd")];
+  const paths = folders.flatMap((folder) => words.map((word) => resolve(root, folder, word)));
+  return paths.some((path) => {
+    const inPackage = relative(root, path);
+    if (FOREIGN.test(inPackage)) return false;
+    const [, globbed] = GLOB_IN_DOT_FOLDER.exec(inPackage) ?? [];
+    if (globbed) return CODE.test(path) && existsSync(resolve(root, globbed));
+    const file = unlessThrows(() => require.resolve(path));
     if (!file) return false;
     return extname(file) === "" ? isRunByNode(file, words) : CODE.test(file);
   });

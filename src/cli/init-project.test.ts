@@ -80,6 +80,8 @@ test.each([
   [undefined, "node .tools/release.js", ".tools/release.js", ""],
   [undefined, 'make && node "./.tools/release"', ".tools/release.js", ""],
   [undefined, "mocha --require=./.tools/setup.js", ".tools/setup.js", ""],
+  [undefined, "cd .tools && node release.js", ".tools/release.js", ""],
+  [undefined, "node --test .tools/*.test.js", ".tools/a.test.js", ""],
   [undefined, "node bin/release", "bin/release", ""],
   [undefined, "bin/release --now", "bin/release", "#!/usr/bin/env node\n"],
   ["module", "./gradlew build", "gradlew", "#!/bin/sh\n"],

@@ -23,6 +23,10 @@ test.each([
   [false, "const later =\n  // soon\n\n  ^snooze(1);"],
   [false, "const pauses = {\n  busy: ^snooze(1),\n};"],
   [false, "const later = given\n  ?? ^snooze(1);"],
+  [true, "switch (status) {\n  case 429: /* later,\n soon, */ ^snooze(1);"],
+  [false, "const later = (given ?? snooze)^(1);"],
+  [false, "const { ^later } = policyWith(snooze);"],
+  [false, "work(); ^await decide(snooze)\n  .then((value) => { later = value; });"],
   [false, "work(); ^anotherFile();"],
 ])("dropped: %s for %j", async (isDropped, source) => {
   await using folder = await openFolder();
