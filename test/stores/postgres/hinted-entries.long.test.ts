@@ -219,3 +219,38 @@ test("a watch that begins during a read causes no work for the others", async ()
   // Each looks at the revision of the mark, and at the one that follows.
   expect(lookUps.mock.calls.length).toBeLessThanOrEqual(2 * 200);
 });
+
+/** Writes the keys `ready/0` and so on, 10 ms apart by the stores' clock, and returns them. */
+async function putSpaced(writer: Store, time: { ms: number }, count: number): Promise<string[]> {
+  const keys = Array.from({ length: count }, (_, n) => `ready/${n}`);
+  for (const key of keys) {
+    time.ms += 10;
+    await putText(writer, key);
+  }
+  return keys;
+}
+
+test("watches from before the remembered hints miss nothing, and share one read", async () => {
+  const { s, time, writer, reader, catchUp, after } = await openPair();
+  await putSpaced(writer, time, 100);
+  await catchUp();
+  using reads = countLogReads();
+  const watches = Array.from({ length: 20 }, () => followEvents(reader, READY, after));
+  const logged = await loggedEvents(server(), s, READY, after);
+  for (const next of watches) expect(await next(100)).toEqual(logged);
+  expect(reads.take()).toBe(1);
+});
+
+test("a consumer that pauses for longer than hints are remembered causes no read", async () => {
+  const { time, writer, reader, after } = await openPair();
+  const next = follow(reader, READY, after);
+  const keepingUp = follow(reader, keyRange("ready/99"), after);
+  await putText(writer, "ready/first");
+  expect(await next()).toEqual(["ready/first"]);
+  const isLastThere = keepingUp();
+  using reads = countLogReads();
+  const keys = await putSpaced(writer, time, 100);
+  await isLastThere;
+  expect(await next(100)).toEqual(keys);
+  expect(reads.take()).toBe(0);
+});
