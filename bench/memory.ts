@@ -1,8 +1,9 @@
 /**
- * `npm run bench -- memory [--only A,B] [--seconds 240] [--rounds 5]`: the resident memory of a
- * worker process, idle and after minutes at 50 tasks a second, with Node's default heap and with a
- * small one, side by side with BullMQ, pg-boss and graphile-worker. For etask it adds bursts of
- * tasks and workflows: their peak, and what the small heap costs in CPU time.
+ * `npm run bench -- memory [--only A,B] [--base FOLDER] [--seconds 600] [--rounds 5]`: the private
+ * memory of a worker process, idle and at its highest in ten minutes at 50 tasks a second, with
+ * Node's default heap and with a small young one, side by side with BullMQ, pg-boss and
+ * graphile-worker. For etask it adds bursts of tasks and workflows: their highest memory, and what
+ * the small heap costs in CPU time.
  *
  * It needs Linux, and starts and removes all else. bench/README.md says what is measured.
  */
@@ -13,6 +14,7 @@ import { arrivalsOf, PLAIN } from "./cluster/loads.ts";
 import { measureBursts } from "./memory/bursts.ts";
 import { HEAPS, MeasuredWorker } from "./memory/measured-worker.ts";
 import { ENTRANTS } from "./ordinary/contenders.ts";
+import { withBase } from "./peers/base.ts";
 import { chosen, versionsOf } from "./peers/compare.ts";
 import { describeMachine } from "./peers/machine.ts";
 import { ensurePeers } from "./peers/packages/import-peer.ts";
@@ -20,19 +22,21 @@ import { row, setupOf, shown } from "./peers/report/markdown.ts";
 import { clearPostgres } from "./peers/servers/postgres.ts";
 
 const RATE = 50;
-const SLICE_SECONDS = 5;
+/** Long, because the pause between two slices lowers the rate. */
+const SLICE_SECONDS = 30;
 /** V8 returns the garbage of a start to the system after some seconds. */
 const IDLE_MS = 30_000;
 
 const { values, number } = readOptions(import.meta.url, {
   only: { type: "string", default: "etask-postgres,bullmq-postgres,graphile-tuned,pg-boss" },
-  seconds: { type: "string", default: "240" },
+  base: { type: "string" },
+  seconds: { type: "string", default: "600" },
   rounds: { type: "string", default: "5" },
 });
 
 await runMain(async () => {
   const queues = ENTRANTS.filter(({ name }) => name !== "dbos" && name !== "bullmq-layer");
-  const contenders = chosen("only", values.only, queues);
+  const contenders = withBase(chosen("only", values.only, queues), values.base);
   const seconds = number("seconds", SLICE_SECONDS, 3_600);
   const rounds = number("rounds", 0, 100);
   for (const contender of contenders) {
@@ -50,7 +54,8 @@ await runMain(async () => {
   const workers: MeasuredWorker[] = [];
   try {
     for (const contender of contenders) {
-      for (const heap of HEAPS) workers.push(await MeasuredWorker.open(contender, heap));
+      const heaps = contender.checkout === undefined ? HEAPS : HEAPS.slice(0, 1);
+      for (const heap of heaps) workers.push(await MeasuredWorker.open(contender, heap));
     }
     for (const worker of workers) await worker.start();
     say(await measureSteady(workers, seconds, ended.signal));
@@ -72,24 +77,27 @@ async function measureSteady(
   signal: AbortSignal,
 ): Promise<string> {
   await sleep(IDLE_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
-  const idle = workers.map((worker) => worker.residentMiB());
-  const slices: (readonly { readonly mib: number; readonly cpuMs: number }[])[] = [];
+  const idle = workers.map((worker) => worker.privateMiB());
+  const startedAt = performance.now();
+  const slices: (readonly number[])[] = [];
+  let sent = 0;
   while (slices.length * SLICE_SECONDS < seconds) {
     signal.throwIfAborted();
     const atMs = arrivalsOf(PLAIN, RATE, SLICE_SECONDS, slices.length + 1).map((each) => each.atMs);
-    const measure = async (worker: MeasuredWorker) => {
-      const cpuMs = (await worker.runArrivals(atMs)) / atMs.length;
-      return { cpuMs, mib: worker.residentMiB() };
-    };
-    slices.push(await Promise.all(workers.map(measure)));
+    const cpuMs = await Promise.all(workers.map((worker) => worker.runArrivals(atMs)));
+    slices.push(cpuMs.map((ms) => ms / atMs.length));
+    sent += atMs.length;
   }
+  const tookSeconds = (performance.now() - startedAt) / 1_000;
   const late = slices.slice(Math.floor(slices.length / 2));
-  const rows = workers.map(({ contender, heap }, index) => {
-    const own = late.flatMap((slice) => slice[index] ?? []);
-    const busy = Math.max(...own.map(({ mib }) => mib));
-    const cpuMs = own.reduce((sum, slice) => sum + slice.cpuMs, 0) / own.length;
-    return [contender.title, heap.name, String(idle[index]), String(busy), shown(cpuMs)];
+  const rows = workers.map((worker, index) => {
+    const cpuMs = late.reduce((sum, slice) => sum + Number(slice[index]), 0) / late.length;
+    const mib = [idle[index], worker.highestPrivateMiB(), worker.highestResidentMiB()];
+    return [worker.contender.title, worker.heap.name, ...mib.map(String), shown(cpuMs)];
   });
-  const head = ["", "heap", "idle [MiB]", `at ${RATE} tasks a second [MiB]`, "CPU [ms/task]"];
-  return `${[head, ["---", "---", "---:", "---:", "---:"], ...rows].map(row).join("\n")}\n`;
+  const head = ["", "heap", "idle [MiB]", "highest [MiB]", "with files [MiB]", "CPU [ms/task]"];
+  const table = [head, ["---", "---", "---:", "---:", "---:", "---:"], ...rows].map(row).join("\n");
+  // Each slice waits for the slowest worker, so a machine that cannot keep up lowers the rate.
+  const load = `${shown(sent)} tasks in ${shown(tookSeconds)} s, ${shown(sent / tookSeconds)} a second`;
+  return `Each worker ran ${load}.\n\n${table}\n`;
 }

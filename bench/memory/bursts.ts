@@ -22,7 +22,12 @@ export async function measureBursts(
   rounds: number,
   signal: AbortSignal,
 ): Promise<string> {
-  const head = [usual.contender.title, "peak [MiB]", "with a small heap", "CPU, small ÷ default"];
+  const head = [
+    usual.contender.title,
+    "highest [MiB]",
+    "with a small heap",
+    "CPU, small ÷ default",
+  ];
   const rows = [head, ["---", "---:", "---:", "---:"]];
   for (const { title, count, workflow } of BURSTS) {
     const ratios: number[] = [];
@@ -37,7 +42,7 @@ export async function measureBursts(
     }
     const { median, min, max } = spreadOf(ratios) ?? {};
     const ratio = `**${shown(median)}** (${shown(min)}–${shown(max)})`;
-    rows.push([title, String(usual.peakMiB()), String(small.peakMiB()), ratio]);
+    rows.push([title, String(usual.highestPrivateMiB()), String(small.highestPrivateMiB()), ratio]);
   }
   return `${rows.map(row).join("\n")}\n`;
 }

@@ -115,8 +115,8 @@ function idsIn(folder: string): readonly number[] {
   }
 }
 
-/** Empty if its process or thread is gone. */
-function textOf(path: string): string {
+/** The text of a file; empty if it is missing, as in /proc when its process or thread is gone. */
+export function textOf(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch {
