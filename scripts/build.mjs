@@ -392,6 +392,7 @@ async function writeTraced(work) {
     "// Never run: tells file tracers, such as that of Next, what etask loads at run time.",
     ...["fs", "os", "path"].map((name) => `const ${name} = require("node:${name}");`),
     ...ENTRIES.map((path) => `require("./${path}");`),
+    'require("dotenv");',
     'require("lmdb");',
     'try { require("pg"); } catch {}',
     // LMDB's dictionary and native library, each in two ways: Turbopack evaluates

@@ -1,36 +1,45 @@
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
+import { parse } from "dotenv";
 import { expect, onTestFinished, test } from "vitest";
-import { decodeText } from "../base/text/decode-text.ts";
-import { parseEnvFile, readEnvFile } from "./env-file.ts";
+import { loadEnvFiles, readEnvFile } from "./env-file.ts";
 
-function read(content: string | Uint8Array) {
-  const text = typeof content === "string" ? content : decodeText("It", content);
-  const { variables, warnings } = parseEnvFile("It", text);
-  return { variables: Object.fromEntries(variables), warnings };
+function saved(...parts: (string | Buffer)[]): string {
+  const folder = mkdtempSync(join(tmpdir(), "etask-env-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, ".env");
+  writeFileSync(path, Buffer.concat(parts.map((part) => Buffer.from(part))));
+  return path;
 }
 
-const TEXT = 'STORE=embedded:./shop\n# Grüße\nKEY="a\nb"\nLAST=1';
+function read(...parts: (string | Buffer)[]) {
+  const env = {};
+  loadEnvFiles([saved(...parts)], env);
+  return env;
+}
+
+const utf16 = (text: string) => Buffer.from(text, "utf16le");
+const TEXT = 'ETASK_STORE=embedded:./shop\n# Grüße\nKEY="a\nb"\nLAST=1';
 const WINDOWS = TEXT.replaceAll("\n", "\r\n");
 
 test.each([
-  ["with CRLF", Buffer.from(WINDOWS)],
-  ["with CR", Buffer.from(TEXT.replaceAll("\n", "\r"))],
-  ["with a byte-order mark", Buffer.from(`\ufeff${WINDOWS}`)],
-  ["as UTF-16LE", Buffer.from(`\ufeff${WINDOWS}`, "utf16le")],
-  ["as UTF-16BE", Buffer.from(`\ufeff${WINDOWS}`, "utf16le").swap16()],
-  ["as UTF-16 without a mark", Buffer.from(WINDOWS, "utf16le")],
-  ["with lines of spaces", Buffer.from(`  \n\t\n${TEXT}\n  `)],
-  ["indented", Buffer.from(TEXT.replace(/^[S#KL]/gm, "  $&"))],
-  ["from two files with marks", Buffer.from(`\ufeff${TEXT.replace("LAST", "\ufeffLAST")}`)],
-])("env file: saved %s, it sets the same variables", (_, bytes) => {
-  const variables = { STORE: "embedded:./shop", KEY: "a\nb", LAST: "1" };
-  expect(read(bytes)).toEqual({ variables, warnings: [] });
+  ["with CRLF", WINDOWS],
+  ["with CR", TEXT.replaceAll("\n", "\r")],
+  ["with a byte-order mark", `\ufeff${WINDOWS}`],
+  ["as UTF-16LE", utf16(`\ufeff${WINDOWS}`)],
+  ["as UTF-16BE", utf16(`\ufeff${WINDOWS}`).swap16()],
+  ["as UTF-16 without a mark", utf16(WINDOWS)],
+  ["with a comment in Latin-1", Buffer.from(WINDOWS, "latin1")],
+  ["with lines of spaces", `  \n\t\n${TEXT}\n  `],
+  ["indented", TEXT.replace(/^[E#KL]/gm, "  $&")],
+  ["from two files with marks", `\ufeff${TEXT.replace("LAST", "\ufeffLAST")}`],
+])("env file: saved %s, it sets the same variables", (_, content) => {
+  expect(read(content)).toEqual({ ETASK_STORE: "embedded:./shop", KEY: "a\nb", LAST: "1" });
 });
 
-test("env file: values mean what they mean to Node", () => {
+test("env file: values mean what they mean to Node, and nothing is expanded", () => {
   const text = [
     "A=1",
     "A=2",
@@ -45,49 +54,73 @@ test("env file: values mean what they mean to Node", () => {
     'J={"a":"b"}',
     "K=C:\\new",
     "l.m-n=1",
+    `O=\${A}`,
     "",
   ].join("\n");
-  expect(read(text)).toEqual({ variables: { ...parseEnv(text) }, warnings: [] });
-});
-
-test("env file: a colon assigns, as in dotenv", () => {
-  expect(read("STORE: etcd://db:2379").variables).toEqual({ STORE: "etcd://db:2379" });
+  expect(read(text)).toEqual({ ...parseEnv(text) });
 });
 
 test.each([
-  ["TOKEN secret", "expected NAME=value"],
-  ["set TOKEN=secret", "expected NAME=value"],
-  ['$env:TOKEN = "secret"', "expected NAME=value"],
-  ['TOKEN="secret', "the value of TOKEN must end with the quote"],
-  ['TOKEN="a\\"secret"', "the value of TOKEN must end with the quote"],
-  ["T\0O\0=\0secret", "the file mixes encodings"],
-])("env file: %j is refused by its line, and its value is not shown", (line, why) => {
-  const parse = () => read(`A=1\r\n\r\n${line}\r\nB="2"\r\n`);
-  expect(parse).toThrow(`It, line 3: ${why}`);
-  expect(parse).not.toThrow("secret");
+  'X="{"a":1}"',
+  'X="open',
+  "X=a#b",
+  "set X=1",
+  "ETASK_STORE",
+  "ETASK_STORE=",
+  "ETASK_STORE= # none",
+  "ETASK_STORE: etcd://db:2379",
+  "export ETASK_STORE = memory: # a#b",
+  "ETASK_STORE='embedded:C:\\new'",
+  "# ETASK_STORE=old",
+  "// ETASK_STORE=old",
+  "; ETASK_STORE=old",
+  "REM set ETASK_STORE=old",
+  'ETASK_TOKEN="a#b"',
+  "ETASK_TOKEN='\"a\"'",
+  'ETASK_LABELS="{"a":1}"',
+  'ETASK_KEY="a\nb"',
+])("env file: %j is read as dotenv reads it", (line) => {
+  const text = `A=1\n${line}\nB="2"\n`;
+  expect(read(text)).toEqual(parse(text));
 });
 
-test("env file: UTF-16 that is cut off is refused", () => {
-  const bytes = Buffer.from("\ufeffA=12", "utf16le").subarray(0, -1);
-  expect(() => read(bytes)).toThrow("It begins as UTF-16, but is truncated");
+test.each([
+  'ETASK_STORE="secret',
+  'ETASK_STORE="secret" rest',
+  'ETASK_STORE="embedded:C:\\repo\\secret"',
+  "ETASK_STORE=postgres://a:secret#1@db/shop",
+  "ETASK_TOKEN=#secret",
+  "ETASK_STORE secret",
+  "ETASK_STORE:secret",
+  "set ETASK_STORE=secret",
+  "set ETASK_KEY=secret",
+  'set "ETASK_STORE=secret"',
+  "declare -x ETASK_STORE=secret",
+  '$env:ETASK_STORE = "secret"',
+  "- ETASK_TOKEN=secret",
+  '"ETASK_STORE": "secret",',
+])("env file: %j is refused by its line, and its value is not shown", (line) => {
+  const reading = () => read(`A="1\r\n"\r\nETASK_KEY=1\r\n${line}\r\nB="2"`);
+  expect(reading).toThrow(".env, line 4: ETASK_");
+  expect(reading).not.toThrow("secret");
 });
 
-test("env file: a value that a shell would read differently gets a warning", () => {
-  expect(read("PASSWORD=a#b\nURL=$HOST/api")).toEqual({
-    variables: { PASSWORD: "a", URL: "$HOST/api" },
-    warnings: [
-      expect.stringContaining("PASSWORD is cut off at #"),
-      expect.stringMatching(/\$ in URL is not expanded.* write %24 in a URL/),
-    ],
-  });
+test("env file: our line is refused if an open quote above it hides it", () => {
+  expect(() => read('A="1\nETASK_STORE=memory:\nB=2"')).toThrow("line 2: ETASK_STORE");
 });
 
-test("env file: a code page is fine in comments, and refused in values", async () => {
-  const folder = await mkdtemp(join(tmpdir(), "etask-env-"));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  const path = join(folder, ".env");
-  await writeFile(path, "# Grüße\r\nA=1\r\n", "latin1");
-  expect([...readEnvFile(path).variables]).toEqual([["A", "1"]]);
-  await writeFile(path, "A=1\r\nB=Grüße\r\n", "latin1");
-  expect(() => readEnvFile(path)).toThrow("line 2, column 5");
+test.each([
+  ["Latin-1", [Buffer.from("A=secretü", "latin1")], "A is neither UTF-8 nor UTF-16"],
+  ["UTF-16 that is cut off", [utf16("\ufeffA=secret").subarray(0, -1)], "A is neither"],
+  ["UTF-16 after UTF-8", ["A=1\r\n", utf16("ETASK_STORE=secret\r\n")], "mixes encodings"],
+  ["UTF-8 after UTF-16", [utf16("\ufeffA=1\r\n"), "ETASK_STORE=secret\n"], "mixes encodings"],
+])("env file: %s is refused, and its value is not shown", (_, parts, message) => {
+  expect(() => read(...parts)).toThrow(message);
+  expect(() => read(...parts)).not.toThrow("secret");
+});
+
+test("env file: a value is literal if the line that wins has single quotes", () => {
+  const text = "A='1'\nA=2\nB=\nexport C = '3'\nD=1\nD: '4'\nE=\"'5'\"";
+  const literal = [...readEnvFile(saved(text))].filter(([, { isLiteral }]) => isLiteral);
+  expect(literal.map(([name]) => name)).toEqual(["C", "D"]);
 });

@@ -4,7 +4,7 @@
  * Unlike there, a reference that cannot be expanded stays as it is written, and so does a bare
  * `$word`, which is often part of a password. `\${` stands for the text `${`.
  */
-import type { EnvValue } from "./env-syntax.ts";
+import type { EnvValue } from "./env-file.ts";
 
 /** A value with its references expanded. */
 export interface Expanded {

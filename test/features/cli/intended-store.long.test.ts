@@ -57,45 +57,6 @@ test("the file of a mode: --store, --env-file and a pipe get no warning", async 
   }
 });
 
-const WORKSPACE = {
-  "package.json": { type: "module", workspaces: ["packages/*"] },
-  "packages/tasks/package.json": RECORD,
-  "packages/tasks/tasks.js": tasksWith(""),
-  "server.js": serverOf("./packages/tasks/tasks.js"),
-};
-const PNPM = {
-  "package.json": { type: "module" },
-  "pnpm-workspace.yaml": "packages: [packages/*]",
-};
-const BY_OPTION = { "packages/tasks/tasks.js": tasksWith("store: process.env.SHOP_URL") };
-
-test.each<[object, object, string?]>([
-  [{ "packages/tasks/.env": OTHER }, {}, "tasks/package.json records uses another store"],
-  [{ ...PNPM, "packages/tasks/.env": OTHER }, {}, "uses another store"],
-  [{ "packages/tasks/.etask/.gitignore": "*" }, {}, "uses another store"],
-  [{ ...BY_OPTION, "packages/tasks/.env": "SHOP_URL=embedded:secret" }, {}, "their SHOP_URL"],
-  [{ ...BY_OPTION, "packages/tasks/.env": "CITY=Rome" }, {}],
-  [{ "packages/tasks/.env": OTHER }, { ETASK_STORE: "embedded:.etask" }],
-  [{ "fixtures/a/package.json": RECORD, "fixtures/a/.env": OTHER }, {}],
-  [{ "packages/broken/package.json": { etask: { envFiles: 7 } } }, {}],
-])("a workspace: with %j and %j, the warning is %s", async (files, env, warning) => {
-  await using project = await makeProject({ ...WORKSPACE, ...files });
-  expectWarning(await project.node("server.js", env), warning);
-});
-
-test("a workspace: a command is warned, unless it has an app of its own", async () => {
-  const other = { "packages/other/package.json": RECORD, "packages/other/.env": OTHER };
-  await using project = await makeProject({ ...WORKSPACE, ...other });
-  expectWarning(await project.etask("enqueue mail --app packages/tasks/tasks.js"), undefined);
-  expect((await project.etask("enqueue mail")).stderr).toContain("uses another store");
-});
-
-test("a server that does not load its recorded files is told to", async () => {
-  const tasks = tasksWith("").replace('import "etask/env";', "");
-  await using project = await makeProject({ ...PROJECT, "tasks.js": tasks, ".env": OTHER });
-  expectWarning(await project.node("server.js"), 'begin the app module with import "etask/env"');
-});
-
 test.each<[string, string, object, string?]>([
   [OTHER, "", {}, "A test enqueued mail into the store that ETASK_STORE names"],
   ["URL=embedded:secret", "store: process.env.URL", {}, "the store that URL names"],

@@ -11,9 +11,10 @@ const PRODUCER = `import "etask/env";
   import { app, city } from "./tasks.js";
   await city.delay(undefined, { id: "a" });
   await app.close();`;
-const UNRECORDED = { "tasks.js": TASKS, "producer.js": PRODUCER, ".env": "SHOP_URL=embedded:shop" };
 const RECORDED = {
-  ...UNRECORDED,
+  "tasks.js": TASKS,
+  "producer.js": PRODUCER,
+  ".env": "SHOP_URL=embedded:shop",
   "package.json": { type: "module", etask: { app: "tasks.js", envFiles: [".env.local", ".env"] } },
 };
 
@@ -62,20 +63,6 @@ test("recorded env: a script that starts outside a project gets the files of its
   await rm(project.path("package.json"));
   await project.node("web/producer.js");
   expect(existsSync(project.path("shop"))).toBe(true);
-});
-
-test("unread .env: store: undefined gets one warning, from a script or a command", async () => {
-  await using project = await makeProject(UNRECORDED);
-  const count = ({ stderr }: { stderr: string }) => stderr.split(".env is not loaded").length - 1;
-  expect(count(await project.node("producer.js"))).toBe(1);
-  expect(count(await project.etask("enqueue city --app tasks.js"))).toBe(1);
-  expect(existsSync(project.path("shop"))).toBe(false);
-
-  expect(count(await project.node("producer.js", { ETASK_STORE: "embedded:other" }))).toBe(0);
-  await writeFile(project.path(".env"), 'CITY="Rome\nabcd==\n"');
-  expect(count(await project.node("producer.js", { CITY: "Rome" }))).toBe(0);
-  await writeFile(project.path("tasks.js"), TASKS.replace("store: process.env.SHOP_URL,", ""));
-  expect(count(await project.node("producer.js"))).toBe(0);
 });
 
 test.each([

@@ -51,6 +51,8 @@ const PACKAGE_HOMES: Readonly<Record<string, readonly string[]>> = {
   ai: ["src/ai/"],
   commander: ["src/cli/"],
   undici: ["src/kinds/http/"],
+  dotenv: ["src/env/"],
+  "@exodus/bytes": ["src/base/text/body-text.ts"],
   "@opentelemetry/api": ["src/otel/"],
 };
 
