@@ -5,7 +5,7 @@
  * framework has kept its raw bytes.
  */
 import { InvalidOptionsError } from "../base/errors.ts";
-import { CHARSET } from "../base/text/body.ts";
+import { CHARSET } from "../base/text/body-text.ts";
 
 /**
  * Turns what a parser has left into a body, and removes from `headers` the encoding and the charset
@@ -22,7 +22,8 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
   }
   if (parsed instanceof Uint8Array) {
     // Express decompresses the bytes, and Fastify does not. A changed length shows which happened.
-    const sent = Number(headers.get("content-length") ?? parsed.length);
+    // Without a length it is taken for Express, because Fastify keeps bytes only if it is told to.
+    const sent = Number(headers.get("content-length"));
     if (sent !== parsed.length) headers.delete("content-encoding");
     return parsed;
   }

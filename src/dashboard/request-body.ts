@@ -1,12 +1,12 @@
 /**
  * Reads and parses request bodies, with a size limit. `readBody` is strict, and serves the
  * dashboard's JSON API. `readFormOrJson` is lenient, because it also serves callbacks from
- * third-party webhooks and HTML forms, which come in many formats and charsets.
+ * third-party webhooks and HTML forms, which come in several formats. JSON is always UTF-8.
  */
-import { isUtf8 } from "node:buffer";
 import { groupBy } from "../base/collections/group-by.ts";
-import { InvalidOptionsError } from "../base/errors.ts";
-import { bodyText, CHARSET, decoderOf, headerCharset, readBytes } from "../base/text/body.ts";
+import { InvalidOptionsError, messageOf } from "../base/errors.ts";
+import { readBytes } from "../base/text/body.ts";
+import { bodyText, charsetOf, lenientBodyText, textIn } from "../base/text/body-text.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { requireExactNumbers } from "../base/values/exact-numbers.ts";
 import { replaceLargeNumbers } from "../base/values/large-numbers.ts";
@@ -30,7 +30,7 @@ export async function readBody(
     throw new InvalidOptionsError(`${misplacedField} belongs in the body, not in the URL.`);
   // Twice the payload, because a sender may escape characters or indent.
   const body = await bodyOf(request, Math.max(BODY_BYTES_MAX, 2 * allowedBytes(payloadBytesMax)));
-  const text = bodyText(body, request.headers.get("content-type") ?? "");
+  const text = textIn("utf-8", body);
   const value = parse(text);
   requireExactNumbers("The request", text);
   return value;
@@ -49,10 +49,10 @@ export async function readFormOrJson(request: Request): Promise<unknown> {
   const isForm = isMultipart || /^application\/x-www-form-urlencoded/i.test(type);
   if (body.length === 0) return isForm ? {} : undefined;
   // `curl -d` labels JSON as a form, and a form that a framework has parsed arrives as JSON.
-  if (isForm && !/^\s*[{["]/.test(bodyText(body, type, false))) {
+  if (isForm && !/^\s*[{["]/.test(lenientBodyText(body, ""))) {
     return valueOfForm(isMultipart ? await multipartFields(body, type) : formFields(body, type));
   }
-  const text = bodyText(body, type);
+  const text = textIn("utf-8", body);
   if (text.trim() === "") return undefined;
   const value = parse(text);
   const exact = replaceLargeNumbers(text, (digits) => `"${digits}"`);
@@ -64,20 +64,13 @@ export async function readFormOrJson(request: Request): Promise<unknown> {
  * so `URLSearchParams`, which assumes UTF-8, cannot be used.
  */
 function formFields(body: Buffer, type: string): string[][] {
-  // Zero bytes indicate UTF-16. Even then, browsers write percent escapes in UTF-8.
-  const isWideCharset = body.subarray(0, 4).includes(0);
-  const bytes = (isWideCharset ? Buffer.from(bodyText(body, type)) : body).toString("latin1");
-  const field = (name: string) => new RegExp(`(?:^|&)${name}=([\\w-]+)`).exec(bytes)?.[1];
-  // PayPal names its charset in the field `charset`. Other forms may use that name differently, so
-  // it is trusted only if the body is not valid UTF-8.
-  const hinted = isUtf8(unescaped(bytes)) ? undefined : field("charset");
-  const declared = headerCharset(body, type) ?? field("_charset_") ?? hinted;
-  const decode = decoderOf(isWideCharset ? undefined : declared);
-  const fields = bytes.split("&", FIELDS_MAX + 1);
+  const charset = charsetOf(type);
+  const decode = (escaped: string) => textIn(charset, unescaped(escaped));
+  const fields = body.toString("latin1").split("&", FIELDS_MAX + 1);
   if (fields.length > FIELDS_MAX) {
     throw new PayloadTooLargeError(`The form has more than ${FIELDS_MAX} fields.`);
   }
-  return fields.filter(Boolean).map((pair) => pair.split(/=(.*)/s, 2).map(unescaped).map(decode));
+  return fields.filter(Boolean).map((pair) => pair.split(/=(.*)/s, 2).map(decode));
 }
 
 function unescaped(latin1: string): Buffer {
@@ -87,7 +80,7 @@ function unescaped(latin1: string): Buffer {
 
 /**
  * Parses a multipart form. `formData` supports only UTF-8, so the form is parsed twice: first to
- * find its charset, and again after decoding.
+ * find files, which are no text in any charset, and again after decoding.
  */
 async function multipartFields(body: Buffer, type: string): Promise<string[][]> {
   const read = (from: Buffer | string) =>
@@ -99,12 +92,7 @@ async function multipartFields(body: Buffer, type: string): Promise<string[][]> 
   if (file !== undefined) {
     throw new InvalidOptionsError(`The field ${shown(file)} is a file. Send only text.`);
   }
-  const partContentType = isUtf8(body)
-    ? ""
-    : (/^content-type:.{0,200}/im.exec(`${body}`)?.[0] ?? "");
-  const declared = headerCharset(body, type) ?? CHARSET.exec(partContentType)?.[1];
-  const charset = declared ?? `${form.get("_charset_") || "utf-8"}`;
-  return [...(await read(decoderOf(charset)(body)))] as string[][];
+  return [...(await read(bodyText(body, type)))] as string[][];
 }
 
 function valueOfForm(form: readonly string[][]): unknown {
@@ -137,7 +125,7 @@ async function bodyOf({ body, bodyUsed, headers }: Request, bytesMax: number): P
 function parse(text: string): unknown {
   try {
     return JSON.parse(text);
-  } catch {
-    throw new InvalidOptionsError("The request is not valid JSON.");
+  } catch (cause) {
+    throw new InvalidOptionsError(`The request is not valid JSON: ${messageOf(cause)}.`, { cause });
   }
 }

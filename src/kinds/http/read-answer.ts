@@ -1,7 +1,8 @@
 /** Turns the final response of an HTTP task into the task's result, or into an error. */
 import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { bodyText } from "../../base/text/body.ts";
+import { messageOf } from "../../base/errors.ts";
+import { bodyText, lenientBodyText, textIn } from "../../base/text/body-text.ts";
 import { decodeAnswer, decodeJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/task-kind.ts";
 import { describeRequest, type HttpAnswer } from "./http-client.ts";
@@ -46,26 +47,32 @@ function valueIn(answer: HttpAnswer, decode: (json: Uint8Array) => unknown): unk
   const declared = answer.header("content-type") ?? "text/plain";
   const type = declared.toLowerCase().replace(/;.*/, "").trim();
   if (/^(application|text)\/(.+\+)?json$/.test(type)) {
-    let json: Buffer | undefined;
     try {
-      json = jsonBytes(answer);
-      return decode(json);
+      return decode(jsonBytes(answer));
     } catch (error) {
-      const fault = json ? "JSON" : "in its charset, by default UTF-8";
       // With a text type, the body can be returned as text instead.
-      if (!type.startsWith("text/"))
-        throw badResponse(answer, `is declared as JSON but is not valid ${fault}`, error);
+      if (!type.startsWith("text/")) throw unreadable(answer, "JSON in UTF-8", error);
     }
   }
   if (!type.startsWith("text/") && !/^application\/(.+\+)?xml$/.test(type)) {
     throw badResponse(answer, `is neither JSON nor text but ${type.slice(0, 80)}`);
   }
-  return bodyText(body, declared, false);
+  try {
+    return bodyText(body, declared);
+  } catch (error) {
+    throw unreadable(answer, "text in the charset of its Content-Type", error);
+  }
 }
 
-/** The body in UTF-8. @throws the errors of {@link bodyText}. */
-export function jsonBytes({ body, header }: HttpAnswer): Buffer {
-  return Buffer.from(bodyText(body, header("content-type") ?? ""));
+/** The body without a byte-order mark. @throws InvalidOptionsError unless it is UTF-8. */
+export function jsonBytes({ body }: HttpAnswer): Buffer {
+  return Buffer.from(textIn("utf-8", body));
+}
+
+/** Quotes the parser or the decoder, whose error is the cause of ours. */
+function unreadable(answer: HttpAnswer, expected: string, error: unknown): HttpBadResponseError {
+  const { cause = error } = error as Error;
+  return badResponse(answer, `is not ${expected}: ${messageOf(cause).replace(/\.$/, "")}`, error);
 }
 
 function badResponse(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {
@@ -88,7 +95,7 @@ function isOwnConflict({ status, request, header }: HttpAnswer, body: string): b
 
 function statusError(answer: HttpAnswer, now: number): HttpStatusError {
   const { status } = answer;
-  const text = bodyText(answer.body, answer.header("content-type") ?? "", false);
+  const text = lenientBodyText(answer.body, answer.header("content-type") ?? "");
   const body = text.trim().slice(0, EXCERPT_LENGTH_MAX);
   const suffix = body === "" ? "." : `: ${body}`;
   const statusText = `${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();

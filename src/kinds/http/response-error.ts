@@ -1,6 +1,6 @@
 import { STATUS_CODES } from "node:http";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { bodyText } from "../../base/text/body.ts";
+import { lenientBodyText } from "../../base/text/body-text.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { EXCERPT_LENGTH_MAX, HttpStatusError } from "./http-errors.ts";
@@ -61,6 +61,6 @@ async function excerptOf({ body, headers }: Response): Promise<string> {
   }
   cancelTimer();
   stop();
-  const text = bodyText(bytes, headers.get("content-type") ?? "", false);
+  const text = lenientBodyText(bytes, headers.get("content-type") ?? "");
   return text.trim().slice(0, EXCERPT_LENGTH_MAX);
 }

@@ -75,7 +75,7 @@ test("callback: a GET and invalid values leave it open", async () => {
     [{ method: "HEAD" }, 405],
     [{ body: "{" }, 400],
     [{ body: multipart([["by", new Blob(["a"])]]) }, 400],
-    [{ ...json(VALUE, "application/json; charset=klingon"), body: Buffer.of(0xf6) }, 415],
+    [{ ...json(VALUE, "application/x-www-form-urlencoded; charset=klingon"), body: "a=%F6" }, 415],
     [json({ by: 7 }), 422],
     [json("x".repeat(1_500_000)), 413],
   ];

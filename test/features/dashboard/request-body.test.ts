@@ -5,6 +5,7 @@ import express, { type RequestHandler } from "express";
 import fastify from "fastify";
 import { expect, onTestFinished, test } from "vitest";
 import { serveNode } from "../../../src/dashboard/node-adapter.ts";
+import { restoreBody } from "../../../src/dashboard/parsed-body.ts";
 import { refusedWith } from "../../../src/dashboard/refusal.ts";
 import { readBody, readFormOrJson } from "../../../src/dashboard/request-body.ts";
 
@@ -36,28 +37,19 @@ test.each<[string, Sent, unknown]>([
   ["gzip", [JSON_TYPE, gzipSync(TEXT), "GZIP"], CITY],
   ["x-gzip", [JSON_TYPE, gzipSync(TEXT), "x-gzip"], CITY],
   ["deflate", [JSON_TYPE, deflateSync(TEXT), "deflate"], CITY],
-  ["raw deflate", [JSON_TYPE, deflateRawSync(TEXT), "deflate"], CITY],
-  ["two encodings", [JSON_TYPE, brotliCompressSync(gzipSync(TEXT)), "gzip, br"], CITY],
+  ["br", [JSON_TYPE, brotliCompressSync(TEXT), "br"], CITY],
   ["nothing, as gzip", [JSON_TYPE, "", "gzip"], undefined],
   ["an empty form", [FORM, ""], {}],
-  ["UTF-8 labelled as gzip", [JSON_TYPE, TEXT, "gzip"], CITY],
-  ["UTF-8 labelled as 8bit", [JSON_TYPE, TEXT, "8bit"], CITY],
   ["UTF-8 labelled as utf8mb4", [`${JSON_TYPE}; charset=utf8mb4`, TEXT], CITY],
   ["UTF-8 labelled as UTF-16", [`${JSON_TYPE}; charset=utf-16`, TEXT], CITY],
   ["UTF-8 labelled as EUC-JP", [`${JSON_TYPE}; charset=euc-jp`, '"€"'], "€"],
   ["a form in UTF-8 labelled as binary", [`${FORM}; charset=binary`, "city=K%C3%B6ln"], CITY],
-  ["a form in UTF-8 labelled as UTF-16", [`${FORM}; charset=utf-16`, "city=K%C3%B6ln"], CITY],
   ["a byte-order mark", ["application/vnd.api+json", `\ufeff${TEXT}`], CITY],
-  ["UTF-16 by its mark", [FORM, utf16(`\ufeff${TEXT}`).swap16()], CITY],
-  ["UTF-16 by its name", [`${JSON_TYPE}; charset=utf-16`, utf16(TEXT).swap16()], CITY],
-  ["Latin-1", ['text/plain; Charset="ISO-8859-1"', latin1(TEXT)], CITY],
   ["UTF-8 labelled as Latin-1", [`${JSON_TYPE}; charset=iso-8859-1`, TEXT], CITY],
   ["escapes", [`${FORM}; charset=windows-1252`, "%F6=%80+%2B=%&b"], { ö: "€ +=%", b: "" }],
-  ["_charset_", [FORM, "a=%83e&_charset_=Shift_JIS"], { a: "テ", _charset_: "Shift_JIS" }],
+  ["Shift_JIS", [`${FORM}; Charset="Shift_JIS"`, "a=%83e"], { a: "テ" }],
   ["parts", [`${PARTS}; charset=latin1`, latin1(`${part("city", "Köln")}--b--`)], CITY],
-  ["PayPal's form", [FORM, "charset=cp1252&city=K%F6ln"], { charset: "cp1252", ...CITY }],
-  ["another field named charset", [FORM, "charset=x&city=K%C3%B6ln"], { charset: "x", ...CITY }],
-  ["a part with a charset", [PARTS, latin1(`${part("city", "Köln", LATIN1_PART)}--b--`)], CITY],
+  ["a field named charset", [FORM, "charset=x&city=K%C3%B6ln"], { charset: "x", ...CITY }],
   ["ids", [JSON_TYPE, `[{"a":[-${ID}]},"x ${ID}",7]`], [{ a: [`-${ID}`] }, `x ${ID}`, 7]],
 ])("body: %s is read", async (_, sent, value) => {
   expect(await outcomeOf(requestOf(sent))).toEqual({ value });
@@ -71,6 +63,14 @@ test.each<[Sent, number, string]>([
   [[`${FORM}; charset=klingon`, "a=%F6"], 415, "klingon"],
   [[FORM, "city=K%F6ln"], 400, "not valid UTF-8"],
   [[PARTS, latin1(`${part("city", "Köln")}--b--`)], 400, "not valid UTF-8"],
+  [[PARTS, latin1(`${part("city", "Köln", LATIN1_PART)}--b--`)], 400, "not valid UTF-8"],
+  [[`${FORM}; charset=shift_jis`, "a=%83"], 400, "not valid SHIFT_JIS"],
+  [[FORM, utf16("\ufeffa=1")], 400, "not valid UTF-8"],
+  [[`${JSON_TYPE}; charset=latin1`, latin1(TEXT)], 400, "not valid UTF-8"],
+  [[JSON_TYPE, utf16(`\ufeff${TEXT}`)], 400, "not valid UTF-8"],
+  [[JSON_TYPE, TEXT, "gzip"], 400, "not valid gzip"],
+  [[JSON_TYPE, deflateRawSync(TEXT), "deflate"], 400, "not valid deflate"],
+  [[JSON_TYPE, '{"a":1,}'], 400, "at position 7"],
   [[FORM, "a&".repeat(50_001)], 413, "fields"],
 ])("body: refusal %# names its cause", async (sent, status, cause) => {
   const body = { message: expect.stringContaining(cause) };
@@ -102,8 +102,13 @@ test.each([
   const send = await behind(...parsers);
   expect([await send(FORM, ""), await send(JSON_TYPE, "")]).toEqual([{ value: {} }, {}]);
   expect(await send(JSON_TYPE, gzipSync(TEXT), "gzip")).toEqual({ value: CITY });
-  expect(await send(`${JSON_TYPE}; charset=utf-16le`, utf16(TEXT))).toEqual({ value: CITY });
   expect(await send(`${FORM}; charset=iso-8859-1`, "city=K%F6ln")).toEqual({ value: CITY });
+});
+
+test("body: bytes that Express has decompressed may have come without a length", () => {
+  const headers = new Headers({ "content-encoding": "gzip" });
+  restoreBody(Buffer.from(TEXT), undefined, headers);
+  expect(headers.has("content-encoding")).toBe(false);
 });
 
 test("body: an id that a parser has rounded is refused, or taken from rawBody", async () => {

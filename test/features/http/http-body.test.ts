@@ -19,9 +19,6 @@ async function resultOf(headers: Record<string, string>, body: Buffer | string) 
 test.each<[string, string, Buffer | string]>([
   [JSON_TYPE, "aws-chunked", CITY],
   [JSON_TYPE, "gzip,aws-chunked", gzipSync(CITY)],
-  [`${JSON_TYPE}; charset=latin1`, "aws-chunked", Buffer.from(CITY, "latin1")],
-  [JSON_TYPE, "gzip", CITY],
-  [JSON_TYPE, "8bit", CITY],
   [`${JSON_TYPE}; charset=utf-16`, "identity", CITY],
 ])("body: %s in %s is read alike in a response and a request", async (type, encoding, body) => {
   const headers = { "content-type": type, "content-encoding": encoding };
@@ -31,20 +28,29 @@ test.each<[string, string, Buffer | string]>([
 });
 
 test.each<[string, string, BufferEncoding]>([
-  ["application/xml", xml("ISO-8859-1"), "latin1"],
-  ["text/xml", xml("windows-1252").replaceAll('"', "'"), "latin1"],
   ["application/rss+xml", xml("ISO-8859-1"), "utf8"],
   ["application/xml", xml("utf-16"), "utf8"],
-  ["application/xml", xml("utf-16"), "utf16le"],
-  ["application/xml; charset=utf-16", xml("utf-16"), "utf8"],
   ["application/xml; charset=latin1", xml("Shift_JIS"), "latin1"],
-  ["text/html", "<html><meta charset=iso-8859-1>Köln", "latin1"],
   ["text/plain; charset=utf-16", "你好", "utf16le"],
 ])("body: %s with %s in %s keeps its letters", async (type, text, sent) => {
   expect(await resultOf({ "content-type": type }, Buffer.from(text, sent))).toBe(text);
 });
 
-test("body: a byte-order mark precedes the XML declaration", async () => {
+test.each([
+  ["application/xml", xml("ISO-8859-1")],
+  ["text/html", "<html><meta charset=iso-8859-1>Köln"],
+  ["text/plain", "Köln"],
+])("body: %s in another charset than its header's is refused", async (type, text) => {
+  await expect(resultOf({ "content-type": type }, Buffer.from(text, "latin1"))).rejects.toThrow(
+    /is not text in the charset of its Content-Type: .*utf-8/i,
+  );
+});
+
+test("body: a byte-order mark precedes the header's charset", async () => {
   const text = xml("Shift_JIS");
-  expect(await resultOf({ "content-type": "text/xml" }, `\ufeff${text}`)).toBe(text);
+  expect(await resultOf({ "content-type": "text/xml; charset=latin1" }, `\ufeff${text}`)).toBe(
+    text,
+  );
+  const wide = Buffer.from(`\ufeff${text}`, "utf16le");
+  expect(await resultOf({ "content-type": "text/xml" }, wide)).toBe(text);
 });

@@ -49,10 +49,9 @@ test.each([
   ["text/plain", "\ufeffpaper", "paper"],
   ["text/json", '{"a":1}', { a: 1 }],
   ["text/json", "OK", "OK"],
-  ["application/json; charset=windows-1252", Buffer.from('"\x80\xf6"', "latin1"), "€ö"],
+  ["text/plain; charset=windows-1252", Buffer.from("\x80\xf6", "latin1"), "€ö"],
   ["application/json; charset=iso-8859-1", '"ö"', "ö"],
   ["application/json; charset=utf8mb4", '"ö"', "ö"],
-  ["application/json", Buffer.from('\ufeff"ö"', "utf16le"), "ö"],
 ])("http: an answer of type %s is read as what it is", async (type, body, result) => {
   await using server = await HttpServer.open((_request, response) => {
     response.writeHead(200, { "content-type": type }).end(body);
@@ -62,11 +61,11 @@ test.each([
 });
 
 test.each([
-  ["JSON that is none", "application/json", "{", {}, /is not/],
+  ["JSON that is none", "application/json", "{", {}, /is not JSON.* at position 1/],
   ["a member __proto__", "application/json", '{"__proto__":{}}', {}, /is not/],
   ["bytes", "image/png", "x", {}, /neither JSON nor text/],
   ["gzip that is none", "text/plain", "\0", { "content-encoding": "gzip" }, /gzip/],
-  ["JSON in no charset", "application/json", Buffer.of(34, 0xf6, 34), {}, /in its charset/],
+  ["JSON in no charset", "application/json", Buffer.of(34, 0xf6, 34), {}, /is not JSON in UTF-8/],
 ])("http: %s is a bad response, for good", async (_what, type, body, headers, says) => {
   await using server = await HttpServer.open((_request, response) => {
     response.writeHead(200, { "content-type": type, ...headers }).end(body);
