@@ -66,7 +66,9 @@ export async function readFormOrJson(request: Request): Promise<unknown> {
 function formFields(body: Buffer, type: string): string[][] {
   const charset = charsetOf(type);
   const decode = (escaped: string) => textIn(charset, unescaped(escaped));
-  const fields = body.toString("latin1").split("&", FIELDS_MAX + 1);
+  // A line break in a value is escaped, so a bare one only ends a file, or the output of `echo`.
+  const text = body.toString("latin1").replace(/\r?\n$/, "");
+  const fields = text.split("&", FIELDS_MAX + 1);
   if (fields.length > FIELDS_MAX) {
     throw new PayloadTooLargeError(`The form has more than ${FIELDS_MAX} fields.`);
   }

@@ -90,6 +90,7 @@ test.each([
   'ETASK_STORE="embedded:C:\\repo\\secret"',
   "ETASK_STORE=postgres://a:secret#1@db/shop",
   "ETASK_TOKEN=#secret",
+  "etask_store=secret",
   "ETASK_STORE secret",
   "ETASK_STORE:secret",
   "set ETASK_STORE=secret",

@@ -39,6 +39,7 @@ test.each<[string, Sent, unknown]>([
   ["deflate", [JSON_TYPE, deflateSync(TEXT), "deflate"], CITY],
   ["br", [JSON_TYPE, brotliCompressSync(TEXT), "br"], CITY],
   ["nothing, as gzip", [JSON_TYPE, "", "gzip"], undefined],
+  ["a form from echo", [FORM, "a=1%0A\r\n"], { a: "1\n" }],
   ["an empty form", [FORM, ""], {}],
   ["UTF-8 labelled as utf8mb4", [`${JSON_TYPE}; charset=utf8mb4`, TEXT], CITY],
   ["UTF-8 labelled as UTF-16", [`${JSON_TYPE}; charset=utf-16`, TEXT], CITY],

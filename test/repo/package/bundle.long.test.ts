@@ -19,6 +19,16 @@ test.each(["esm", "cjs"])("bundle of esbuild, %s: it runs beside the package", a
   expect(await project.node(bundle)).toEqual({ code: 0, stdout: '["embedded",84]\n', stderr: "" });
 });
 
+test("bundle of esbuild, esm: it reads an env file with the installed dotenv", async () => {
+  const own = await packed.install();
+  const files = { "package.json": '{ "etask": { "envFiles": [".env"] } }', ".env": "CITY=Rome" };
+  for (const [name, text] of Object.entries(files)) await writeFile(join(own.folder, name), text);
+  const program = 'import "etask/env"; console.log(process.env.CITY);';
+  await writeFile(join(project.folder, "city.js"), program);
+  await rename(await bundled("city.js", "esm"), join(own.folder, "city.mjs"));
+  expect(await own.node("city.mjs")).toEqual({ code: 0, stdout: "Rome\n", stderr: "" });
+});
+
 test("bundle of esbuild, esm: it posts alerts with the installed HTTP client", async () => {
   const program = `
     import { createServer } from "node:http";
