@@ -321,7 +321,9 @@ async function performs(act: Act, doer: Doer): Promise<void> {
 function enqueueByName({ name, input, options }: Act & { kind: "enqueue" }, doer: Doer) {
   const { app, witness } = doer;
   const send = (given: DelayOptions) =>
-    app.broker.enqueue(requestOf(name, input, Number.POSITIVE_INFINITY, given) as EnqueueRequest);
+    app.services.producer.enqueue(
+      requestOf(name, input, Number.POSITIVE_INFINITY, given) as EnqueueRequest,
+    );
   return witness ? recordEnqueue(witness, { name }, input, options, send) : send(options);
 }
 

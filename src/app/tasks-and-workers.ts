@@ -335,8 +335,7 @@ export class Tasks {
   /** Failed tasks with their reasons, by queue and with the oldest failure first. */
   async failed(options: DeadLetterListOptions = {}): Promise<Page<DeadLetter>> {
     const store = storeAsOf(this.#services.store, this.#services.clock, options?.at);
-    const { letters, ...page } = await listDeadLetters(store, this.#services.clock, options);
-    return { items: letters, ...page };
+    return listDeadLetters(store, this.#services.clock, options);
   }
 
   /**

@@ -19,7 +19,6 @@ import {
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
-import { optionOf, setOption } from "../task/define/option-fields.ts";
 import { resolveStoredRetry, type StoredRetryOptions } from "../task/define/retry-policy.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import {
@@ -88,8 +87,8 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     const copy = new CanvasTask<In, Out>(this.#canvas);
     if (derived.input !== undefined) Object.assign(copy, { input: derived.input });
     for (const option of TASK_OPTIONS) {
-      const value = optionOf(derived, option);
-      if (value !== undefined) setOption(copy, option, value);
+      const value: unknown = Reflect.get(derived, option);
+      if (value !== undefined) Object.assign(copy, { [option]: value });
     }
     if ((derived.isolate ?? "inline") !== "inline") throw refused("cannot run isolated");
     // Validates that the retry policy can be stored, because the parts get it through the plan.

@@ -43,7 +43,7 @@ export function warnOfMistake(mistake: Mistake): void {
 }
 
 /** The position in a line of a stack trace, as `file:line:column`. Built-ins have none. */
-export function positionIn(frame: string): string | undefined {
+export function positionOfFrame(frame: string): string | undefined {
   const [, named, unnamed] = FRAME.exec(frame) ?? [];
   return named ?? unnamed;
 }
@@ -51,7 +51,7 @@ export function positionIn(frame: string): string | undefined {
 /** The first position in a stack trace that is in the user's code. */
 export function userLineIn(stack: string | undefined): string | undefined {
   for (const line of stack?.split("\n") ?? []) {
-    const position = positionIn(line);
+    const position = positionOfFrame(line);
     const isLibrary = !position || /^node:|[\\/]node_modules[\\/]/.test(position);
     if (!isLibrary && !isOwnFile(position)) return position;
   }

@@ -6,7 +6,6 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { TEN_YEARS_MS } from "../../base/time/duration.ts";
-import { shown } from "../../base/values/options.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { callingTask } from "../../task/attempts/attempt-here.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/define/claim.ts";
@@ -59,41 +58,10 @@ export function checkedRequest(
   payloadBytesMax: BytesMax,
   at?: string,
 ): EnqueueRequest {
-  requireRequest(request, at);
   const input = inputOf(request.input, payloadBytesMax, request.name, at);
   if (isInUndo()) return { ...request, input, byUndo: true };
   const caller = request.claim?.kind === "unique" ? callingTask() : undefined;
   return caller === undefined ? { ...request, input } : { ...request, input, caller };
-}
-
-/** Users may pass `app.broker` a request that they have built themselves. */
-function requireRequest(given: unknown, at = ""): void {
-  const { name, options } = Object(given) as Partial<EnqueueRequest>;
-  if (typeof name === "string" && typeof options?.settings?.queue === "string") return;
-  throw new InvalidOptionsError(
-    `${describeProblem(given, `request${at}`)}. The broker expects a request built by task.delay. ` +
-      "To enqueue a task by name, call app.tasks.enqueue(name, input, options).",
-  );
-}
-
-function describeProblem(given: unknown, what: string): string {
-  if (typeof given !== "object" || given === null) {
-    return `${what} must be an object { name, input, options }; got ${shown(given)}`;
-  }
-  const { name, options } = given as Partial<EnqueueRequest>;
-  if (typeof name !== "string") return `name of ${what} must be a task name; got ${shown(name)}`;
-  const got = shown(options);
-  return `options of ${what} must be complete, with settings such as queue; got ${got}`;
-}
-
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when `given` cannot be iterated. */
-export function requireSource(given: unknown, by: typeof Symbol.iterator | "next"): void {
-  if (typeof Object(given)[by] === "function") return;
-  const what = by === "next" ? "an async iterator" : "an array or another iterable";
-  throw new InvalidOptionsError(
-    `requests must be ${what} of requests built by task.delay; got ${shown(given)}. To ` +
-      "enqueue many tasks, call task.delayMany(inputs).",
-  );
 }
 
 /** Adds the headers and tags of middleware to a request; its own headers of the same names win. */

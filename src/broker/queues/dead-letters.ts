@@ -24,6 +24,7 @@ import {
   queryIndex,
 } from "../../task/query/query.ts";
 import type { AtOption } from "../../task/read/as-of.ts";
+import type { Page } from "../../task/read/page.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import type { FailReason } from "../../task/records/entry-records.ts";
 import { failedEntry } from "../../task/records/index-entries.ts";
@@ -59,15 +60,6 @@ export interface DeadLetterListOptions extends DeadLetterFilter, AtOption {
   readonly cursor?: string;
 }
 
-/** One page of failed tasks. Pages before the last one may be short, or even empty. */
-export interface DeadLetterPage {
-  readonly letters: readonly DeadLetter[];
-  /** Continues the listing; absent on the last page. */
-  readonly cursor: string | undefined;
-  /** Revision at which the last part of the page was read. */
-  readonly revision: Revision;
-}
-
 /** The options of {@link DeadLetterFilter}. */
 export const FILTER_OPTIONS: readonly string[] = [
   "queue",
@@ -88,14 +80,14 @@ export async function listDeadLetters(
   store: Store,
   clock: Clock,
   options: DeadLetterListOptions,
-): Promise<DeadLetterPage> {
+): Promise<Page<DeadLetter>> {
   requireKnownKeys("tasks.failed", options, [...FILTER_OPTIONS, "limit", "cursor", "at"]);
   const selection = selectionOf(options, clock.now());
   const query: Query = { store, clock, order: "letters", ...selection, ...pagingOf(options) };
   const needsTasks = (options.node ?? options.agent) !== undefined || options.roots;
   const read = query.tag ? lettersByTag : needsTasks ? lettersByTask : lettersFromIndex;
   const { items, cursor, revision } = await read(query);
-  return { letters: items, cursor, revision };
+  return { items, cursor, revision };
 }
 
 /**

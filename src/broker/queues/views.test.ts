@@ -43,7 +43,7 @@ function setup(): Bundle {
     broker,
     enqueue: async (id, queue, priority = 5) => {
       const options = resolveDelayOptions({}, { id, queue, priority });
-      await broker.enqueue({ name: "disk.format", input: {}, options });
+      await services.producer.enqueue({ name: "disk.format", input: {}, options });
     },
     register: async (worker, queues = ["default"]) => {
       const facts = { host: `host-of-${worker}`, pid: 7, kinds: ["disk.format"], concurrency: 3 };

@@ -2,7 +2,7 @@
 import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { messageOf } from "../../base/errors.ts";
-import { bodyText, lenientBodyText, textIn } from "../../base/text/body-text.ts";
+import { lenientBodyText, textIn } from "../../base/text/body-text.ts";
 import { decodeAnswer, decodeJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/task-kind.ts";
 import { describeRequest, type HttpAnswer } from "./http-client.ts";
@@ -51,17 +51,14 @@ function valueIn(answer: HttpAnswer, decode: (json: Uint8Array) => unknown): unk
       return decode(jsonBytes(answer));
     } catch (error) {
       // With a text type, the body can be returned as text instead.
-      if (!type.startsWith("text/")) throw unreadable(answer, "JSON in UTF-8", error);
+      if (!type.startsWith("text/")) throw notJson(answer, error);
     }
   }
   if (!type.startsWith("text/") && !/^application\/(.+\+)?xml$/.test(type)) {
     throw badResponse(answer, `is neither JSON nor text but ${type.slice(0, 80)}`);
   }
-  try {
-    return bodyText(body, declared);
-  } catch (error) {
-    throw unreadable(answer, "text in the charset of its Content-Type", error);
-  }
+  // The request has had its effect, so a stray byte in the answer must not fail the task.
+  return lenientBodyText(body, declared);
 }
 
 /** The body without a byte-order mark. @throws InvalidOptionsError unless it is UTF-8. */
@@ -70,9 +67,9 @@ export function jsonBytes({ body }: HttpAnswer): Buffer {
 }
 
 /** Quotes the parser or the decoder, whose error is the cause of ours. */
-function unreadable(answer: HttpAnswer, expected: string, error: unknown): HttpBadResponseError {
+function notJson(answer: HttpAnswer, error: unknown): HttpBadResponseError {
   const { cause = error } = error as Error;
-  return badResponse(answer, `is not ${expected}: ${messageOf(cause).replace(/\.$/, "")}`, error);
+  return badResponse(answer, `is not JSON in UTF-8: ${messageOf(cause).replace(/\.$/, "")}`, error);
 }
 
 function badResponse(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {

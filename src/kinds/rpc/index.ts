@@ -7,7 +7,7 @@ export type { AgentOptions, AgentTlsOptions, ServeAgentOptions } from "./agent-o
 export type { GrpcMessage, GrpcServiceOptions } from "./grpc-service.ts";
 export type { GrpcStatusName, GrpcVerdict, GrpcVerdicts } from "./grpc-status.ts";
 export { type GrpcTaskOptions, grpcTask } from "./grpc-task.ts";
-export { type AgentView, type ListAgentsOptions, listAgents } from "./list-agents.ts";
+export type { AgentView, ListAgentsOptions } from "./list-agents.ts";
 export {
   AgentAbsentError,
   AgentBusyError,

@@ -18,7 +18,7 @@ import { StoreUnavailableError } from "../../store/store-errors.ts";
 const VALUES_MAX = 200;
 
 /** The change whose outcome is in question. */
-export interface Doubt {
+export interface SentChange {
   /** The key whose history tells. Default: the part's witness. */
   readonly key?: string | undefined;
   /** The revision as of which the part was built. */
@@ -40,7 +40,7 @@ export async function revisionOfAnyCopy(
   store: Store,
   part: Part,
   result: PartResult | undefined,
-  { key = part.witness, builtAt, existed, command }: Doubt,
+  { key = part.witness, builtAt, existed, command }: SentChange,
 ): Promise<Revision | undefined> {
   if (result?.applied) return result.revision;
   if (!result?.resent || key === undefined) return undefined;
@@ -66,8 +66,8 @@ export async function revisionOfAnyCopy(
 }
 
 /**
- * Commits an operator's change of one record, which the part's first write puts or deletes. `readAt`
- * is the revision of that record as it was read, or 0. Returns like {@link revisionOfAnyCopy}.
+ * Commits an operator's change of one record, which the part's first write puts or deletes.
+ * `readAt` is that record's revision as it was read, or 0. Returns like {@link revisionOfAnyCopy}.
  */
 export async function commitOnce(
   store: Store,

@@ -5,7 +5,6 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { errorOrWarning, userLineIn, warnOfMistake } from "../../base/events/mistakes.ts";
 import { adviceForOption, shown } from "../../base/values/options.ts";
-import { isOptionField } from "./option-fields.ts";
 import { TASK_OPTIONS } from "./option-table.ts";
 import { replayOptionOf } from "./replay.ts";
 
@@ -89,10 +88,7 @@ function adviceFor(task: Members, name: string): string | undefined {
   if (!KNOWN.includes(name)) return adviceForGuess(name);
   if (task[name] !== undefined) return undefined;
   if (METHODS.includes(name)) return `Write it as a method of the instance: ${name}(…) { … }.`;
-  const isField = isOptionField(name) || !TASK_OPTIONS.includes(name);
-  return isField
-    ? `Write it as a field of the instance: ${name} = ….`
-    : `Set it with derive({ ${name}: … }).`;
+  return `Write it as a field of the instance: ${name} = ….`;
 }
 
 function adviceForGuess(name: string): string | undefined {
@@ -137,7 +133,7 @@ function dataOf(holder: object, name: string): unknown {
 function hiddenMembers(task: Members, prototypes: readonly object[]): IgnoredMember[] {
   return namesIn(prototypes).flatMap((name) => {
     const isHidden = Object.hasOwn(task, name) && (task[name] === undefined || name === "origin");
-    const isOption = name === "input" || isOptionField(name);
+    const isOption = name === "input" || TASK_OPTIONS.includes(name);
     if (!isHidden || !(isOption || OTHER_FIELDS.includes(name))) return [];
     const advice = isOption ? adviceFor(task, name) : "Rename it.";
     const what = `the getter or method ${name}`;

@@ -4,7 +4,7 @@
  * tells that from a forgotten `return`. Whatever this file does not recognize counts as kept.
  */
 import { readFileSync } from "node:fs";
-import { positionIn } from "../../base/events/mistakes.ts";
+import { positionOfFrame } from "../../base/events/mistakes.ts";
 import { isOwnFile } from "../../base/package-folder.ts";
 import { unlessThrows } from "../../base/unless-throws.ts";
 
@@ -43,7 +43,7 @@ export function isDroppedInSource(name: string, stack: string): boolean {
   const frames = stack.split("\n").filter((line) => CALLER.test(line));
   for (const [index, frame] of frames.entries()) {
     if (isOwnFile(frame)) break;
-    const at = positionIn(frame);
+    const at = positionOfFrame(frame);
     const use = at === undefined ? "kept" : useAt(at, index === 0 ? name : "");
     if (use !== "returned") return use === "dropped";
   }

@@ -13,7 +13,6 @@ import type { TaskSettings } from "../records/records.ts";
 import { checkTagsOption } from "../tags.ts";
 import { checkClaims } from "./claim.ts";
 import { resolveIsolate } from "./isolate.ts";
-import { optionOf } from "./option-fields.ts";
 import { DELAY_OPTIONS, OPTION_ROWS, WORKER_ADDED_OPTIONS } from "./option-table.ts";
 import { resolveRetry } from "./retry-policy.ts";
 import type { DelayOptions, TaskOptions } from "./task-options.ts";
@@ -94,7 +93,7 @@ function resolveSettings(definition: TaskOptions, call: DelayOptions): TaskSetti
   for (let index = 0; index < STORED_OPTIONS.length; index += 1) {
     const row = STORED_OPTIONS[index] as (typeof STORED_OPTIONS)[number];
     let value: unknown = call[row.option];
-    if (row.inherits) value ??= optionOf(definition, row.option);
+    if (row.inherits) value ??= definition[row.option as keyof TaskOptions];
     const isStated = value !== undefined && !(value === null && row.hasDefault);
     const checked = isStated ? row.check(value as never) : row.checkedDefault;
     if (checked !== undefined) settings[row.stored] = checked;

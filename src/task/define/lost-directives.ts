@@ -10,7 +10,7 @@
  * The directive's stack trace, with its async frames, shows whether etask was waiting for the code
  * that made it. That is not so outside of handlers, or in a promise that has lost its race.
  */
-import { positionIn, userLineIn, warnOfMistake } from "../../base/events/mistakes.ts";
+import { positionOfFrame, userLineIn, warnOfMistake } from "../../base/events/mistakes.ts";
 import { isOwnFile } from "../../base/package-folder.ts";
 import { processWide } from "../../base/process/process-wide.ts";
 import { isDroppedInSource } from "./dropped-value.ts";
@@ -151,7 +151,7 @@ function warnIfLost({ name, trace, place }: Made): void {
 
 /** Whether etask has called the code, other than through the import of a module. */
 function isAwaitedByEtask(stack: string): boolean {
-  const frames = stack.split("\n").filter(positionIn);
+  const frames = stack.split("\n").filter(positionOfFrame);
   const caller = frames.findIndex((frame) => isOwnFile(frame) || MODULE_LOADER.test(frame));
   // At index 0, etask has made the directive itself.
   return caller > 0 && !MODULE_LOADER.test(frames[caller] ?? "");

@@ -38,7 +38,6 @@ import {
   type Source,
 } from "./inputs.ts";
 import { declaredLimits } from "./limit-options.ts";
-import { type OptionFields, optionOf, setOption } from "./option-fields.ts";
 import type { Directive } from "./outcome.ts";
 import { replayOptionOf, requireReplayMode } from "./replay.ts";
 import type { Signal } from "./signal.ts";
@@ -68,7 +67,6 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   abstract readonly name: string;
   /** Schema of the input, checked when the task is enqueued and again before it runs. */
   readonly input?: StandardSchemaV1 | undefined;
-  // A new option gets no field here, see `option-fields.ts`.
   readonly queue?: string;
   readonly priority?: number;
   readonly idPrefix?: string;
@@ -356,8 +354,7 @@ class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
     this.name = name;
     this.input = input;
     this.#run = run;
-    Object.assign(this, replayOptionOf({ replay }));
-    for (const [option, value] of Object.entries(options)) setOption(this, option, value);
+    Object.assign(this, replayOptionOf({ replay }), options);
   }
 
   override run(
@@ -402,9 +399,9 @@ class DerivedTask extends BaseTask {
     Object.assign(this, replayOptionOf(base), replayOptionOf(options));
     this.#inheritInternalFields();
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
-      const inherited = overridesClaim(options, option) ? undefined : optionOf(base, option);
+      const inherited = overridesClaim(options, option) ? undefined : base[option];
       const value = options[option] ?? inherited;
-      if (value !== undefined) setOption(this, option, value);
+      if (value !== undefined) Object.assign(this, { [option]: value });
     }
     if (!options.onFailed && base.onFailed) this.onFailed = base.onFailed.bind(base);
   }
@@ -527,7 +524,7 @@ export function requireValidTask<Task extends RegisteredTask>(task: Task): Task 
 }
 
 /** A task as an app sees it, without its types. */
-export interface RegisteredTask extends OptionFields {
+export interface RegisteredTask extends TaskOptions {
   readonly name: string;
   readonly input?: StandardSchemaV1 | undefined;
   /** The stack trace of its definition. */

@@ -247,11 +247,6 @@ export function isFirstTry(counts: Counts): boolean {
   return outcomesOf(counts) === 1 && !hasSteps(counts);
 }
 
-/** The attempts that are written off: those before a manual retry, and lost ones without blame. */
-export function writtenOffAttempts({ spent = 0 }: Counts): number {
-  return spent;
-}
-
 /** How many lost workers count against the task; see `broker/moves/suspects.ts`. */
 export function lossesOf({ lost = 0 }: Partial<Counts> = {}): number {
   return lost;

@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from "vitest";
-import { listAgents, rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { listAgents } from "../../../src/kinds/rpc/list-agents.ts";
 import { put } from "../../../src/store/part.ts";
 import { keyRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";

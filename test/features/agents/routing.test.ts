@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../../src/base/errors.ts";
-import { type AgentChoice, listAgents, rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { type AgentChoice, rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { listAgents } from "../../../src/kinds/rpc/list-agents.ts";
 import { put } from "../../../src/store/part.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { agentKey } from "../../../src/task/keys/keyspace.ts";

@@ -40,10 +40,9 @@ test.each([
   ["application/xml", xml("ISO-8859-1")],
   ["text/html", "<html><meta charset=iso-8859-1>Köln"],
   ["text/plain", "Köln"],
-])("body: %s in another charset than its header's is refused", async (type, text) => {
-  await expect(resultOf({ "content-type": type }, Buffer.from(text, "latin1"))).rejects.toThrow(
-    /is not text in the charset of its Content-Type: .*utf-8/i,
-  );
+])("body: %s is read in the charset of its header, and succeeds", async (type, text) => {
+  const result = await resultOf({ "content-type": type }, Buffer.from(text, "latin1"));
+  expect(result).toBe(text.replace("ö", "\ufffd"));
 });
 
 test("body: a byte-order mark precedes the header's charset", async () => {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createApp, defineTask, BaseTask as Task } from "../../../src/index.ts";
 import { RpcTask as TypedRpcTask } from "../../../src/kinds/rpc/rpc-task-class.ts";
-import { isOptionField, optionOf, setOption } from "../../../src/task/define/option-fields.ts";
+import { TASK_OPTIONS } from "../../../src/task/define/option-table.ts";
 import { runHandler } from "../../../src/testing/run-handler.ts";
 import { noteMistakes } from "../../support/mistakes.ts";
 import { createWorld } from "../../support/world.ts";
@@ -173,12 +173,8 @@ test("classes: runHandler refuses a definition that createApp refuses", async ()
   await expect(runHandler(invalid)).rejects.toThrow("attempts: 3");
 });
 
-test("classes: a later option is no field, and leaves a member of its name alone", () => {
-  expect(Object.keys(new Job()).filter((name) => !isOptionField(name))).toEqual(
+test("classes: the check knows every field of BaseTask that is no option", () => {
+  expect(Object.keys(new Job()).filter((name) => !TASK_OPTIONS.includes(name))).toEqual(
     "input batch isDeclaration declaration callsAgent agentOf origin name".split(" "),
   );
-  const task = Object.assign(new Job(), { later: "the user's own" });
-  expect(optionOf(task, "later")).toBeUndefined();
-  setOption(task, "later", 5);
-  expect([optionOf(task, "later"), task.later]).toEqual([5, "the user's own"]);
 });

@@ -79,17 +79,7 @@ const NOTHING = [] as unknown as [never];
 
 /** What JavaScript may hand over where the parts of the model take objects. */
 const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string][] = [
-  [
-    "broker.enqueue(5, {})",
-    (app) => app.broker.enqueue?.(5, {}),
-    "request must be an object { name, input, options }; got 5. The broker expects a " +
-      "request built by task.delay. To enqueue a task by name, call app.tasks.enqueue(",
-  ],
-  [
-    "broker.enqueue({ name })",
-    (app) => app.broker.enqueue?.({ name: "other" }),
-    "options of request must be complete, with settings such as queue; got undefined.",
-  ],
+  ["broker.enqueue(5, {})", (app) => app.broker.enqueue?.(5, {}), "got 5."],
   [
     'handle.reschedule("5m")',
     () => other.handle("x").reschedule("5m" as never),

@@ -20,7 +20,6 @@ import * as probe from "../../../src/probe/index.ts";
 import * as embedded from "../../../src/store/embedded/index.ts";
 import * as etcd from "../../../src/store/etcd/index.ts";
 import * as postgres from "../../../src/store/postgres/index.ts";
-import { requestOf } from "../../../src/task/define/enqueue-request.ts";
 import * as testing from "../../../src/testing/index.ts";
 import { KEY_A } from "../../features/encryption/keys.ts";
 import { publicMethods } from "./public-methods.ts";
@@ -75,7 +74,6 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["httpTask", { name: "a", url }, BAD],
     ["grpcTask rpcTask serveAgent", { name: "a", ...BAD }],
     ["method", { run, ...BAD }],
-    ["listAgents", store, BAD],
     ["createDashboard createMetrics createProbe createTaskFeed serveProbe", APP, BAD],
     ["createChatHandler", APP, BAD],
     ["requestCancel followTask followTasks", url, "token", BAD],
@@ -116,7 +114,6 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["list", BAD],
     ["dequeue remove update", ID, BAD],
     ["enqueue", "job", 1, BAD],
-    ["enqueue", requestOf(job, 1, 1_000, {}), BAD],
   ],
   Backend: [
     ["list watch", BAD],
