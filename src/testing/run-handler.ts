@@ -14,13 +14,7 @@ import { reportIn } from "../task/attempts/progress.ts";
 import { parseWith } from "../task/define/input.ts";
 import { realCostOf } from "../task/define/limit-options.ts";
 import { runTask } from "../task/define/run-task.ts";
-import {
-  beginCall,
-  endCall,
-  isDirective,
-  type PutOffCallsField,
-  putOffCallsOf,
-} from "../task/define/task-kind.ts";
+import { type PutOffCallsField, putOffCallsOf } from "../task/define/task-kind.ts";
 import { idempotencyKeyOf } from "../task/steps/idempotency-key.ts";
 import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
@@ -111,8 +105,6 @@ export async function runHandler(
     stuck: givenSteps.onStuck,
   };
   const stopPrinting = printHandlerWarnings();
-  const call = beginCall();
-  let hasSucceeded = false;
   return runStandalone(standalone, async (workflow, uncaught) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext & PutOffCallsField = {
@@ -149,13 +141,8 @@ export async function runHandler(
     await workflow.onReturn();
     workflow.close(false);
     await streams.close("succeeded");
-    const stored = asStored(result instanceof GivenResults ? await result.toArray() : result, name);
-    hasSucceeded = !isDirective(stored);
-    return stored;
-  }).finally(() => {
-    endCall(call, hasSucceeded);
-    stopPrinting();
-  });
+    return asStored(result instanceof GivenResults ? await result.toArray() : result, name);
+  }).finally(stopPrinting);
 }
 
 function defaultFields() {

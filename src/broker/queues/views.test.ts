@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { Broker } from "../../app/model.ts";
 import { TaskServices } from "../../app/task-services.ts";
 import type { Random } from "../../base/values/random.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
@@ -7,7 +6,6 @@ import { keyPresent, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { withoutCodec } from "../../store/views.ts";
 import { resolveDelayOptions } from "../../task/define/enqueue-options.ts";
-import { Registry } from "../../task/define/registry.ts";
 import { inFlightKey, taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { listRunning } from "../../task/read/running-view.ts";
@@ -22,7 +20,6 @@ import { listWorkers } from "./worker-view.ts";
 interface Bundle {
   readonly clock: VirtualClock;
   readonly store: Store;
-  readonly broker: Broker;
   enqueue(id: string, queue: string, priority?: number): Promise<void>;
   register(worker: string, queues?: readonly string[]): Promise<void>;
   /** Takes everything that waits in the queue, in one batch. */
@@ -34,13 +31,11 @@ function setup(): Bundle {
   const store = createMemoryStorage({ clock }).open();
   const random: Random = createSeededRandom(1);
   const services = new TaskServices(withoutCodec(store), { clock, random }, 1_000, {});
-  const broker = new Broker(services, new Registry([]));
   const write = (key: string, record: object) =>
     store.commit([{ guards: [], writes: [put(key, encodeRecord(record))] }]);
   return {
     clock,
     store,
-    broker,
     enqueue: async (id, queue, priority = 5) => {
       const options = resolveDelayOptions({}, { id, queue, priority });
       await services.producer.enqueue({ name: "disk.format", input: {}, options });

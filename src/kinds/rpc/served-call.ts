@@ -20,14 +20,7 @@ import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { copyResult, MESSAGE_PAYLOAD_BYTES_MAX } from "../../base/values/payload.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
-import {
-  beginCall,
-  clampPercent,
-  detailOf,
-  endCall,
-  isDirective,
-  percentIn,
-} from "../../task/define/task-kind.ts";
+import { clampPercent, detailOf, isDirective, percentIn } from "../../task/define/task-kind.ts";
 import { FinalError, failureOf, type TaskFailure } from "../../task/failure.ts";
 import { callDigest, type MethodEnd } from "../../task/nodes/acceptances.ts";
 import { exitIn } from "../../task/stopped-program.ts";
@@ -298,8 +291,6 @@ export class ServedCall {
   }
 
   async #invoke(method: AgentMethod): Promise<MethodEnd | "rebooting"> {
-    const callNumber = beginCall();
-    let hasSucceeded = false;
     try {
       this.signal.throwIfAborted();
       if (this.hasExpired)
@@ -312,7 +303,6 @@ export class ServedCall {
       }
       const rules = { ...RESULT_RULES, task: this.request.method };
       const result = copyResult(returned, rules, checkGetters);
-      hasSucceeded = true;
       await this.#restart?.afterReturn(result, this.signal);
       if (this.#restart) return "rebooting";
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
@@ -322,8 +312,6 @@ export class ServedCall {
       const error = isDirective(thrown) ? new Error(noDirectivesText(this.request.method)) : thrown;
       const restart = await this.#restart?.afterThrow(this.signal);
       return restart === "rebooting" ? restart : this.#fail(error);
-    } finally {
-      endCall(callNumber, hasSucceeded);
     }
   }
 

@@ -37,7 +37,7 @@ const useByPlace = new Map<string, Use>();
 
 /**
  * Whether the value of the function `name`, which `stack` has called, is dropped. That is so if the
- * call is a statement. If a helper returns the value, its caller decides, up to etask itself.
+ * call is a statement. If a helper returns the value, its caller decides.
  */
 export function isDroppedInSource(name: string, stack: string): boolean {
   const frames = stack.split("\n").filter((line) => CALLER.test(line));
@@ -47,7 +47,7 @@ export function isDroppedInSource(name: string, stack: string): boolean {
     const use = at === undefined ? "kept" : useAt(at, index === 0 ? name : "");
     if (use !== "returned") return use === "dropped";
   }
-  return true;
+  return false;
 }
 
 function useAt(at: string, name: string): Use {

@@ -13,7 +13,7 @@ import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
 import type { AgentChoice } from "../keys/names.ts";
-import { noteHandled, noteMade } from "./lost-directives.ts";
+import { warnIfDropped } from "./lost-directives.ts";
 
 /** A handler returns this instead of a result if the task is not done yet. */
 export type Directive = Snooze | RetryAt | Again;
@@ -71,7 +71,8 @@ export interface Again {
  * steps, so it can loop without an end. Return it from the handler.
  */
 export function again(input?: unknown): Again {
-  return noteMade<Again>({ [BRAND]: "again", input }, "again", again);
+  warnIfDropped("again", again);
+  return { [BRAND]: "again", input };
 }
 
 /**
@@ -81,10 +82,11 @@ export function again(input?: unknown): Again {
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for another duration or reason.
  */
 export function snooze(pause: Duration, reason?: string): Snooze {
-  return noteMade(ownSnooze(pause, reason), "snooze", snooze);
+  warnIfDropped("snooze", snooze);
+  return ownSnooze(pause, reason);
 }
 
-/** A {@link snooze} that etask makes for itself, and that is not reported if it gets lost. */
+/** A {@link snooze} that etask makes for itself, so that no source is read. */
 export function ownSnooze(pause: Duration, reason?: string): Snooze {
   requireReason(reason);
   return { [BRAND]: "snooze", delayMs: durationMs("snooze", pause, 0, DAYS_30_MS), reason };
@@ -98,7 +100,8 @@ export function ownSnooze(pause: Duration, reason?: string): Snooze {
  */
 export function retryAt(when: Duration | Instant, reason?: string): RetryAt {
   requireReason(reason);
-  return noteMade<RetryAt>({ [BRAND]: "retry-at", when: whenOf(when), reason }, "retryAt", retryAt);
+  warnIfDropped("retryAt", retryAt);
+  return { [BRAND]: "retry-at", when: whenOf(when), reason };
 }
 
 function requireReason(reason: unknown): void {
@@ -133,12 +136,10 @@ export function isAgain(value: unknown): value is Again {
 
 /**
  * Whether a value comes from `snooze`, `retryAt` or `again`. A wrapper or a `catch` uses this to
- * pass it on. A directive that was tested so may be dropped without a warning.
+ * pass it on.
  */
 export function isDirective(value: unknown): value is Directive {
-  if (brandOf(value) === undefined) return false;
-  noteHandled(value);
-  return true;
+  return brandOf(value) !== undefined;
 }
 
 /** Returns a thrown `snooze` or `retryAt`, which counts as returned. Throws anything else again. */

@@ -5,7 +5,6 @@ export { asWorkerTrouble } from "../attempts/worker-trouble.ts";
 export type { AgentCalls, HttpContextFields, RpcContextFields, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
-export { beginCall, endCall, noteHandled } from "./lost-directives.ts";
 export {
   type AgentWait,
   type Directive,

@@ -16,8 +16,7 @@ import { copyJson } from "../../base/values/json.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { isolatedTask } from "../../task/attempts/attempt-here.ts";
 import { failureWithFields } from "../../task/attempts/error-fields.ts";
-import { beginCall, endCall } from "../../task/define/lost-directives.ts";
-import { isAgain, isDirective, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import { refusesRetry, resolveRetry } from "../../task/define/retry-policy.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import { isRefusedInput, parseStoredInput } from "../../task/define/stored-input.ts";
@@ -100,8 +99,6 @@ async function runAttempt(
   load: (location: TaskLocation) => Promise<RegisteredTask>,
 ): Promise<RunOutcome> {
   let task: RegisteredTask | undefined;
-  const callNumber = beginCall();
-  let hasSucceeded = false;
   try {
     isolatedTask.id = call.id;
     task = await load(call);
@@ -110,14 +107,11 @@ async function runAttempt(
     const result = await runTask(task, input, context.of(call, abort));
     // Throws if the handler has ignored the error of a write to a stream.
     await context.streams.requireHandled();
-    const returned = encodeReturned(result, call);
-    hasSucceeded = !isDirective(result);
-    return { kind: "returned", result: returned };
+    return { kind: "returned", result: encodeReturned(result, call) };
   } catch (error) {
     if (isRefusedInput(error)) return { kind: "refused-input", failure: failureOf(error) };
     return thrownWithRetryHints(task, error);
   } finally {
-    endCall(callNumber, hasSucceeded);
     context.close();
   }
 }

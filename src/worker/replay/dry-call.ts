@@ -14,7 +14,6 @@ import { nextTurn } from "../../base/time/clock.ts";
 import { copyJson } from "../../base/values/json.ts";
 import type { Host } from "../../task/define/bindings.ts";
 import { addedHeaders } from "../../task/define/headers.ts";
-import { noteHandled } from "../../task/define/lost-directives.ts";
 import {
   type AttemptReport,
   aroundAttempt,
@@ -72,7 +71,6 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   host.isCalling = false;
   if (undos) return replayForUndos(host, running);
   const result = await running;
-  noteHandled(result);
   // A handler that asks to run later has not ended, so it cannot have skipped a step by returning.
   if (!isSnooze(result) && !isRetryAt(result)) await host.workflow.checkEarlyReturn();
   if (host.workflow.misuse) throw host.workflow.misuse;

@@ -25,10 +25,8 @@ import {
   type HeldAttempt,
 } from "../../task/attempts/attempt.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
-import { handlers } from "../../task/attempts/attempt-here.ts";
 import type { StepsProgress } from "../../task/attempts/progress.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
-import { beginCall, endCall, findTasksWith } from "../../task/define/lost-directives.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
 import type { PutOffCalls } from "../../task/define/put-off-calls.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
@@ -50,8 +48,6 @@ import { AttemptCalls } from "./attempt-calls.ts";
 import { HandlerOutput } from "./handler-output.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 import type { HandlerScope } from "./unhandled-errors.ts";
-
-findTasksWith(() => handlers.getStore()?.id);
 
 interface AttemptRunEvents {
   /** Called when the store refused a write because the attempt has lost its task. */
@@ -139,8 +135,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Whether the outcome stores steps that the next attempt must read. */
   #storesSteps = false;
   #closed = false;
-  /** Its number for `lost-directives.ts` while the handler runs, and otherwise 0. */
-  #callNumber = 0;
   #hasLostLease = false;
   #timers: CancelTimer[] | undefined;
   #timeouts: readonly Timeout[] = [];
@@ -302,10 +296,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   abandonCallForReplay(): void {
     const { history } = this.steps.endCall(true) as Workflow;
     this.#output?.onHandlerRestart(history.revision);
-    if (this.#callNumber === 0) return;
-    // The abandoned call has not succeeded, so its directives are not lost.
-    endCall(this.#callNumber, false, this.attempt.id);
-    this.#callNumber = beginCall();
   }
 
   /**
@@ -449,7 +439,6 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   runHandler(handler: () => Promise<Outcome>): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       this.#resolveOutcome = resolve;
-      this.#callNumber = beginCall();
       const onHandlerEnd = () => {
         this.#markHandlerEnded();
         // If the task has gone to sleep meanwhile, the handler still had work to do. Have it woken.
@@ -493,20 +482,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const zombies = this.workflow?.loop.zombies;
     if (zombies) return void zombies.then(() => this.#markHandlerEnded());
     this.handlerEnded = true;
-    this.#endCall(this.handlerOutcome?.kind === "succeeded" && !this.aborted);
     this.#handlerDone?.resolve();
-  }
-
-  #endCall(hasSucceeded: boolean): void {
-    if (this.#callNumber > 0) endCall(this.#callNumber, hasSucceeded, this.attempt.id);
-    this.#callNumber = 0;
   }
 
   /** Ends the attempt without waiting for its handler. No effect once the outcome is decided. */
   endWith(outcome: Outcome): void {
     if (this.workflow?.loop.isIdle) this.#markHandlerEnded();
-    // A handler that never ends must not hold back the warnings of other tasks.
-    this.#endCall(false);
     // A chunk of a map may replace the outcome when it is cut short.
     this.#resolveOutcome?.(this.#steps?.chunk?.outcomeIfCutShort(outcome) ?? outcome);
   }

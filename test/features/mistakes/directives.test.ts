@@ -96,7 +96,6 @@ test.each<[string, Run]>([
     },
   ],
   ["snooze", (ctx) => ctx.step("a", async () => void (await helper()))],
-  ["snooze", async (ctx) => void (await ctx.race({ a: helper, b: () => ctx.sleep("b", "1h") }))],
 ])("dropped: %s is reported once, with its line (%#)", async (name, run) => {
   const task = taskOf(run);
   await using t = await testApp({ tasks: [task], strict: true, logger: false });

@@ -11,7 +11,6 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { findPlacesWith } from "../../../task/define/lost-directives.ts";
 import type { PutOffCalls } from "../../../task/define/put-off-calls.ts";
 
 /** One call of a step's function, or one read of the iterable that a `ctx.map` was given. */
@@ -92,8 +91,6 @@ export interface Context {
 const CONTEXT = new AsyncLocalStorage<Context | undefined>();
 /** The number of callers of `useContexts` that have not released it yet. */
 let users = 0;
-
-findPlacesWith(currentContext);
 
 /** Keeps the storage enabled until the returned function is first called. */
 export function useContexts(): () => void {

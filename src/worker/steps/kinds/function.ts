@@ -15,11 +15,9 @@ import { publish } from "../../../base/events/events.ts";
 import { enlarged } from "../../../base/values/payload.ts";
 import type { TryCosts } from "../../../broker/limits/try-costs.ts";
 import { realCostOf, requireCost } from "../../../task/define/limit-options.ts";
-import { endTry } from "../../../task/define/lost-directives.ts";
 import {
   asReturned,
   isAgain,
-  isDirective,
   isRetryAt,
   isSnooze,
   type Snooze,
@@ -232,12 +230,10 @@ export class FunctionWork implements StepWork {
     try {
       returned = await this.#userFunction(context, ...tx);
     } catch (thrown) {
-      endTry(call, false);
       returned = asReturned(thrown);
     }
     const { refusesMistakes } = this.step.engine.host;
     call.putOffCalls?.checkReturn(returned, refusesMistakes);
-    endTry(call, !isDirective(returned) && !call.hasEnded && !this.#isAborted);
     const handled = this.step.engine.host.streams?.requireHandled(call);
     if (handled) await handled;
     if (isSnooze(returned)) return returned;
