@@ -6,11 +6,13 @@
  * in the URL, or each one that the name resolves to, in the very lookup whose result the socket
  * uses. A name that resolves differently the second time gains nothing.
  *
- * "Public" is everything outside of the registries of special-purpose addresses. IPv4 addresses
- * embedded in IPv6 ones (mapped, NAT64, 6to4) are judged as the IPv4 address that they reach.
+ * "Public" is everything outside of the registries of special-purpose addresses, which ipaddr.js
+ * lists. IPv4 addresses embedded in IPv6 ones (mapped, NAT64, 6to4) are judged as the IPv4 address
+ * that they reach.
  */
 import { type LookupAddress, lookup } from "node:dns";
 import { BlockList, isIP, type LookupFunction } from "node:net";
+import ipaddr from "ipaddr.js";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
 import { HttpRefusedAddressError, HttpUnreachableError } from "./http-errors.ts";
@@ -25,64 +27,30 @@ export interface AddressGuard {
 
 const ALLOWED_MAX = 100;
 
-const SPECIAL_IPV4: readonly (readonly [network: string, prefix: number])[] = [
-  ["0.0.0.0", 8],
-  ["10.0.0.0", 8],
-  ["100.64.0.0", 10],
-  ["127.0.0.0", 8],
-  ["169.254.0.0", 16],
-  ["172.16.0.0", 12],
-  ["192.0.0.0", 24],
-  ["192.0.2.0", 24],
-  ["192.88.99.0", 24],
-  ["192.168.0.0", 16],
-  ["198.18.0.0", 15],
-  ["198.51.100.0", 24],
-  ["203.0.113.0", 24],
-  ["224.0.0.0", 4],
-  ["240.0.0.0", 4],
-];
-const special = new BlockList();
-for (const [network, prefix] of SPECIAL_IPV4) special.addSubnet(network, prefix, "ipv4");
+/** ipaddr.js also calls unassigned IPv6 addresses "unicast". Only these are on the Internet. */
+const GLOBAL_IPV6 = ipaddr.IPv6.parseCIDR("2000::/3");
+/** Networks whose addresses have an IPv4 address right after the prefix: mapped, NAT64, 6to4. */
+const IPV4_CARRIERS = ["::ffff:0:0/96", "64:ff9b::/96", "2002::/16"].map((network) =>
+  ipaddr.IPv6.parseCIDR(network),
+);
 
 /** Whether an IP address denotes the same host everywhere on the Internet. */
 export function isPublicAddress(address: string): boolean {
-  const ipv4 = embeddedIpv4(address);
-  if (ipv4 !== undefined) return !special.check(ipv4, "ipv4");
-  const [first = 0, second = 0] = ipv6Groups(address);
-  const global = first >= 0x2000 && first <= 0x3fff;
-  // 2001::/23 is reserved for protocols such as Teredo; 2001:db8::/32 and 3fff::/20 for
-  // documentation.
-  if (first === 0x2001 && (second < 0x200 || second === 0xdb8)) return false;
-  if (first === 0x3fff && second < 0x1000) return false;
-  return global;
+  const reached = reachedBy(address);
+  return reached.range() === "unicast" && (reached.kind() === "ipv4" || reached.match(GLOBAL_IPV6));
 }
 
-/** The IPv4 address itself, or the one that an IPv6 address reaches. */
-function embeddedIpv4(address: string): string | undefined {
-  if (isIP(address) === 4) return address;
-  const groups = ipv6Groups(address);
-  const head = groups.slice(0, 6).map((group) => group.toString(16));
-  const prefix = head.join(":");
-  if (prefix === "0:0:0:0:0:ffff" || prefix === "64:ff9b:0:0:0:0") return dotted(groups, 6);
-  if (groups[0] === 0x2002) return dotted(groups, 1);
-  return undefined;
-}
-
-function dotted(groups: readonly number[], at: number): string {
-  const [high = 0, low = 0] = groups.slice(at, at + 2);
-  return [high >> 8, high & 255, low >> 8, low & 255].join(".");
-}
-
-/** The eight groups of an IPv6 address, normalized by the platform's URL parser. */
-function ipv6Groups(address: string): readonly number[] {
-  const [bare = ""] = address.split("%");
-  const { hostname } = new URL(`http://[${bare}]`);
-  const [head = "", tail] = hostname.slice(1, -1).split("::");
-  const groups = (text: string) => (text === "" ? [] : text.split(":"));
-  const [before, after] = [groups(head), groups(tail ?? "")];
-  const zeros = Array.from({ length: 8 - before.length - after.length }, () => "0");
-  return [...before, ...zeros, ...after].map((group) => Number.parseInt(group, 16));
+/** The IPv4 address that is embedded in an IPv6 one, or else the address itself. */
+function reachedBy(address: string): ipaddr.IPv4 | ipaddr.IPv6 {
+  if (isIP(address) === 4) return ipaddr.IPv4.parse(address);
+  // ipaddr.js refuses zones such as `%br-0`, and takes `::1.2.3.4` for a mapped address. So it gets
+  // the address without a zone, and in hex, as a URL writes it.
+  const { hostname } = new URL(`http://[${address.split("%")[0]}]`);
+  const ipv6 = ipaddr.IPv6.parse(hostname.slice(1, -1));
+  const carrier = IPV4_CARRIERS.find((network) => ipv6.match(network));
+  if (!carrier) return ipv6;
+  const start = carrier[1] / 8;
+  return new ipaddr.IPv4(ipv6.toByteArray().slice(start, start + 4));
 }
 
 /**
@@ -111,9 +79,8 @@ export function createAddressGuard(allowed: readonly string[]): AddressGuard {
     trusts: (host) => hosts.has(host) || suffixes.some((suffix) => host.endsWith(suffix)),
     admits: (address) => {
       if (isPublicAddress(address)) return true;
-      const ipv4 = embeddedIpv4(address);
-      if (ipv4 !== undefined) return networks.check(ipv4, "ipv4");
-      return networks.check(address.split("%")[0] ?? "", "ipv6");
+      const reached = reachedBy(address);
+      return networks.check(reached.toString(), reached.kind());
     },
   };
 }

@@ -51,6 +51,7 @@ const PACKAGE_HOMES: Readonly<Record<string, readonly string[]>> = {
   ai: ["src/ai/"],
   commander: ["src/cli/"],
   undici: ["src/kinds/http/"],
+  "ipaddr.js": ["src/kinds/http/"],
   "@opentelemetry/api": ["src/otel/"],
 };
 
