@@ -1,8 +1,8 @@
 /**
  * `npm run bench -- ordinary [--only A,B] [--base FOLDER] [--loads tasks,workflows]
- * [--rates 50,200] [--workflow-rates 20] [--workers 1] [--bytes 100] [--pgbouncer] [--slices 11]
- * [--warm 6000] [--docs]`: the CPU time of each process and the time to the start when tasks arrive
- * one at a time, side by side with BullMQ, pg-boss, graphile-worker and DBOS.
+ * [--rates 50,200] [--workflow-rates 20] [--workers 1] [--bytes 100] [--pgbouncer] [--rtt 0]
+ * [--slices 11] [--warm 6000] [--docs]`: the CPU time of each process and the time to the start
+ * when tasks arrive one at a time, side by side with BullMQ, pg-boss, graphile-worker and DBOS.
  *
  * It starts and removes all that it needs. `--docs` puts the tables into bench/RESULTS.md.
  * bench/README.md says what is measured.
@@ -13,7 +13,7 @@ import { Refusal, ROOT, runMain, say } from "../scripts/setup.mjs";
 import { readOptions } from "../test/support/program-options.ts";
 import { countsOf } from "./cluster/counts.ts";
 import { measureLoad } from "./ordinary/alternation.ts";
-import { behindPgBouncer, ENTRANTS, USUAL } from "./ordinary/contenders.ts";
+import { atDistance, behindPgBouncer, ENTRANTS, USUAL } from "./ordinary/contenders.ts";
 import { TASKS, THREE_STEPS } from "./ordinary/loads.ts";
 import { tableOf } from "./ordinary/report.ts";
 import { withBase } from "./peers/base.ts";
@@ -35,6 +35,7 @@ const { values, number } = readOptions(import.meta.url, {
   workers: { type: "string", default: "1" },
   bytes: { type: "string", default: "100" },
   pgbouncer: { type: "boolean", default: false },
+  rtt: { type: "string", default: "0" },
   slices: { type: "string", default: "11" },
   warm: { type: "string", default: "6000" },
   docs: { type: "boolean", default: false },
@@ -43,7 +44,10 @@ const { values, number } = readOptions(import.meta.url, {
 await runMain(async () => {
   const ended = new AbortController();
   const named = chosen("only", values.only, ENTRANTS);
-  const contenders = withBase(values.pgbouncer ? named.map(behindPgBouncer) : named, values.base);
+  const roundTripMs = number("rtt", 0, 100);
+  if (roundTripMs > 0 && values.pgbouncer) throw new Refusal("Use either --rtt or --pgbouncer.");
+  const placed = roundTripMs > 0 ? named.map((each) => atDistance(each, roundTripMs)) : named;
+  const contenders = withBase(values.pgbouncer ? placed.map(behindPgBouncer) : placed, values.base);
   const loads = chosen("loads", values.loads, [
     { ...TASKS, rates: countsOf("rates", values.rates, RATE_MAX) },
     { ...THREE_STEPS, rates: countsOf("workflow-rates", values["workflow-rates"], RATE_MAX) },

@@ -1,7 +1,10 @@
+import { Refusal } from "../../scripts/setup.mjs";
 import { startPgBouncer } from "../../test/support/postgres-server.ts";
 import type { Contender, Servers } from "../peers/contender.ts";
 import { dbos } from "../peers/contenders/dbos.ts";
 import { CONTENDERS } from "../peers/contenders.ts";
+import { Link } from "../relayed/link.ts";
+import { startRelay } from "../relayed/relay.ts";
 
 /** The queues with a client for Node whose producer and workers are separate processes. */
 export const ENTRANTS: readonly Contender[] = [
@@ -37,6 +40,41 @@ async function withPooler(servers: Servers): Promise<Servers> {
       pids: [...servers.pids, pooler.pid],
       async [Symbol.asyncDispose]() {
         await pooler[Symbol.asyncDispose]();
+        await servers[Symbol.asyncDispose]();
+      },
+    };
+  } catch (error) {
+    await servers[Symbol.asyncDispose]();
+    throw error;
+  }
+}
+
+/**
+ * Puts a contender's PostgreSQL behind a relay that delays each round trip. The relay runs in this
+ * process, so its CPU time is not counted. `start` throws a Refusal for another server.
+ */
+export function atDistance(contender: Contender, roundTripMs: number): Contender {
+  return {
+    ...contender,
+    title: `${contender.title}, ${roundTripMs} ms away`,
+    start: async () => withRelay(await contender.start(), roundTripMs),
+  };
+}
+
+async function withRelay(servers: Servers, roundTripMs: number): Promise<Servers> {
+  try {
+    const address = String(servers.connection.url);
+    if (!address.startsWith("postgres:")) {
+      throw new Refusal("--rtt is for contenders on PostgreSQL. Name them with --only.");
+    }
+    const url = new URL(address);
+    const relay = await startRelay(Number(url.port), new Link(roundTripMs));
+    url.port = String(relay.port);
+    return {
+      ...servers,
+      connection: { ...servers.connection, url: url.href },
+      async [Symbol.asyncDispose]() {
+        relay.close();
         await servers[Symbol.asyncDispose]();
       },
     };
