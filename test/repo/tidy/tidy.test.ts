@@ -53,6 +53,7 @@ const PACKAGE_HOMES: Readonly<Record<string, readonly string[]>> = {
   undici: ["src/kinds/http/"],
   dotenv: ["src/env/"],
   "@exodus/bytes": ["src/base/text/body-text.ts"],
+  "ipaddr.js": ["src/kinds/http/"],
   "@opentelemetry/api": ["src/otel/"],
 };
 
