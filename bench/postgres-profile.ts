@@ -23,7 +23,7 @@ await using server = await startPostgres({
 });
 await using working = await createApp({ store: server.url, tasks: [job] });
 await using producing = await createApp({ store: server.url, beat: false });
-const enqueue = () => producing.enqueue("job", INPUT);
+const enqueue = () => producing.tasks.enqueue("job", INPUT);
 const backlog = await Promise.all(Array.from({ length: values.backlog ? BACKLOG : 0 }, enqueue));
 await server.sql("create extension pg_stat_statements; select pg_stat_statements_reset()");
 await working.createWorker({ concurrency: 100 }).start();

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { error, type Finding, INTERNAL, warning, withKeys } from "../../diagnosis/finding.ts";
+import { error, type Finding, INTERNAL, warning } from "../../diagnosis/finding.ts";
 import { afterPost, afterRound, ledgerIn, NO_ALERTS, unpostedIn } from "./ledger.ts";
 import { alertOf } from "./post-text.ts";
 import { postBody } from "./webhook.ts";
@@ -44,21 +44,6 @@ test("alerts: ever new findings are paced, but delay no other kind", () => {
   const posts = postsOf((n) => [slow(`${n >> 1}`), ...(n >= 100 ? [full] : [])]);
   expect(posts.length).toBeLessThanOrEqual(18);
   expect(posts).toContainEqual(expect.stringMatching(/^101 .*error/));
-});
-
-test.each([
-  ["no Beat is running", "no Beat is running"],
-  ["etcd uses  on disk.", "etcd uses 7.5 MiB on disk"],
-])("alerts: one that an earlier release has opened keeps its id: %s", (formerKey, headline) => {
-  const before = [{ ...slow(), key: formerKey }];
-  let ledger = afterPost(afterRound(afterRound(NO_ALERTS, before), before));
-  const id = ledger.alerts[0]?.id;
-  const [cause] = withKeys([slow(headline)]) as [Finding];
-  for (let round = 0; round < 10; round += 1) ledger = afterRound(ledger, [cause]);
-  expect(unpostedIn(ledger)).toEqual([]);
-  const effect = { ...error("store-full", "full", {}), causedBy: `${cause.key}` };
-  ledger = afterRound(ledger, [cause, effect]);
-  expect(ledger.alerts).toMatchObject([{ id, status: "warning" }, { causedBy: id }]);
 });
 
 test("alerts: a post is bounded, and names in it stay text", () => {

@@ -66,8 +66,8 @@ function useIn({ before, after }: Source): Use {
 }
 
 /**
- * The source around a position. It is empty if the file cannot be read, or if the line lacks `name`,
- * as when a loader has compiled the file without a source map.
+ * The source around a position. It is empty if the file cannot be read, or if the line lacks
+ * `name`, as when a loader has compiled the file without a source map.
  */
 function sourceAround(at: string, name: string): Source {
   const [, file = "", line, column] = /^(.*):(\d+):(\d+)$/.exec(at) ?? [];

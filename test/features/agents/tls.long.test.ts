@@ -1,12 +1,8 @@
 import { expect, test } from "vitest";
 import { InvalidOptionsError } from "../../../src/base/errors.ts";
 import { forAlerts, nodeOf } from "../../../src/diagnosis/gist.ts";
-import {
-  listAgents,
-  type RpcTlsOptions,
-  rpcTask,
-  serveAgent,
-} from "../../../src/kinds/rpc/index.ts";
+import { type RpcTlsOptions, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
+import { listAgents } from "../../../src/kinds/rpc/list-agents.ts";
 import { copiesOf, CERTIFICATES as files, STRANGERS } from "../../support/certificates.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";

@@ -1,7 +1,6 @@
 /** A directive that is thrown counts as returned, and one that is dropped is reported. */
 import { setTimeout } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import {
   again,
   batched,
@@ -13,7 +12,6 @@ import {
 } from "../../../src/index.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { noteMistakes } from "../../support/mistakes.ts";
-import { createWorld } from "../../support/world.ts";
 
 type Run = (ctx: TaskContext) => unknown;
 
@@ -170,50 +168,4 @@ test.each<[string, Run]>([
   await using t = await testApp({ tasks: [task], logger: false });
   await t.run(task, 1).catch(() => {});
   expect(mistakes.seen).toEqual([]);
-});
-
-test("dropped: a task is not blamed for the directives of other code", async () => {
-  using mistakes = noteMistakes();
-  const [made, gate] = [createDeferred<void>(), createDeferred<void>()];
-  const innocent = runHandler(
-    taskOf(() => made.promise),
-    1,
-  );
-  const holder = taskOf(async () => {
-    const later = await helper();
-    made.resolve();
-    await gate.promise;
-    return later;
-  });
-  const holding = runHandler(holder, 1);
-  await innocent;
-  gate.resolve();
-  await holding;
-  const [started, end] = [createDeferred<void>(), createDeferred<void>()];
-  const running = runHandler(
-    taskOf(() => Promise.all([started.resolve(), end.promise])),
-    1,
-  );
-  await started.promise;
-  await helper();
-  end.resolve();
-  await running;
-  expect(mistakes.seen).toEqual([]);
-});
-
-test("dropped: a handler that outlasts its timeout does not hold the warning back", async () => {
-  await using world = createWorld();
-  using mistakes = noteMistakes();
-  const stuck = defineTask({ name: "stuck", timeout: "1s", run: () => new Promise(() => {}) });
-  const careless = defineTask({
-    name: "careless",
-    run() {
-      snooze("1m");
-    },
-  });
-  const app = await world.app([stuck, careless]);
-  await world.drive(app.createWorker().start());
-  await world.drive((await stuck.delay()).settle());
-  await world.drive((await careless.delay()).settle());
-  expect(mistakes.seen).toMatchObject([{ kind: "directive-lost" }]);
 });

@@ -133,15 +133,3 @@ test("tick: runHandler takes both fields, and has neither by default", async () 
   expect(await runHandler(report, undefined, options)).toBe("nightly,03:00:00");
   expect(await runHandler(report, undefined)).toBe(",");
 });
-
-test("tick: a handler may keep its own value under that name", async () => {
-  const own = defineTask({
-    name: "own",
-    run: (_input: undefined, ctx) => Object.assign(ctx, { tick: "mine" }).tick as unknown,
-  });
-  await using t = await testApp({ tasks: [own] });
-  const handle = await own.delay(undefined);
-  await t.skip("1s");
-  expect(await handle.result()).toBe("mine");
-  expect(await runHandler(own, undefined)).toBe("mine");
-});

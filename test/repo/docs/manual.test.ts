@@ -56,7 +56,7 @@ test("manual: every link leads to a file, and to a heading in it", () => {
 });
 
 /** The pages that users read, except the one about earlier releases. */
-const MANUAL = filesIn("docs", /\.md$/).filter((path) => path !== "docs/operating/upgrading.md");
+const MANUAL = filesIn("docs", /\.md$/);
 
 function linesWith(pattern: RegExp, pages: readonly string[]): string[] {
   return pages.flatMap((page) =>
@@ -66,12 +66,12 @@ function linesWith(pattern: RegExp, pages: readonly string[]): string[] {
   );
 }
 
-test("manual: only the page on upgrading names older releases", () => {
+test("manual: only the changelog names older releases", () => {
   const releases = textOf("CHANGELOG.md").matchAll(/^## (\d+\.\d+\.\d+)/gm);
   const [, ...older] = Array.from(releases, ([, release = ""]) => release.replaceAll(".", "\\."));
   // An IP address such as 10.0.1.0 is not a release.
   const named = new RegExp(`(?<![\\d.])(${older.join("|")})(?!\\.?\\d)`);
-  expect(linesWith(named, ["docs/operating/upgrading.md"])).not.toEqual([]);
+  expect(linesWith(named, ["CHANGELOG.md"])).not.toEqual([]);
   expect(linesWith(named, ["README.md", ...MANUAL])).toEqual([]);
 });
 

@@ -201,11 +201,11 @@ test.each([
   const other = await world.app([child], { beat: false });
   await world.drive(app.createWorker({ queues: ["default"], awake: "5s" }).start());
   await world.drive(other.createWorker({ queues: ["other"] }).start());
-  await app.enqueue("flow", undefined, { id: "t" });
+  await app.tasks.enqueue("flow", undefined, { id: "t" });
   await world.clock.advance(sendsAt - 1 - world.clock.now());
   reads.stale(prefix, await currentRevision(world.store), 1);
   await world.clock.advance(1);
-  if (what === "a signal") await other.handle("t").signal(go, "in time");
+  if (what === "a signal") await other.tasks.handle("t").signal(go, "in time");
   await world.clock.advance(1_000);
   expect(reads.staleReads).toBe(1);
   expect(await other.tasks.get("t")).toMatchObject({ result: "in time" });
