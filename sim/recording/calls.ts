@@ -9,12 +9,11 @@ import { around, jsonOf, ORDER_HEADER, observed, type Witness } from "./recorder
 /** The recorded methods, by the member of the app that has them. */
 const METHODS = {
   tasks: ["cancel", "edit", "retry", "retryMany", "resolve", "remove", "signal", "ask"],
-  broker: ["cancel", "update", "retry", "retryMany", "remove", "signal", "dequeue"],
-  queues: ["pause", "resume", "purge", "set", "configure"],
+  broker: ["update", "dequeue"],
+  queues: ["pause", "resume", "purge", "set"],
   limits: ["set", "pause", "resume", "remove"],
   schedules: ["upsert", "edit", "pause", "resume", "remove", "trigger"],
 } as const;
-const NEWER_NAMES: Readonly<Record<string, string>> = { update: "edit", configure: "set" };
 
 /** If the store fails during one of these, `applied` speaks only of the last commit. */
 const MANY_COMMITS = ["queues.purge", "retryMany", "erase", "agents.forget"];
@@ -28,7 +27,7 @@ export function recordCalls(witness: Witness, app: App, tasks: readonly BaseTask
         const [subject, options, value, signalOptions] = args;
         const isSignal = name === "signal" || name === "ask";
         const given = isSignal ? { ...Object(signalOptions), value: jsonOf(value) } : options;
-        const call = begin(witness, prefix + (NEWER_NAMES[name] ?? name), subject, given);
+        const call = begin(witness, prefix + (name === "update" ? "edit" : name), subject, given);
         return answered(witness, call, () => original(...args));
       });
     }
