@@ -21,4 +21,6 @@ test("store warnings: only an unrecorded file of the current mode is named", asy
   expect(warningFor([path], { NODE_ENV: "production" })).toBeUndefined();
   expect(warningFor([], { NODE_ENV: "production", ETASK_STORE: "memory:" })).toBeUndefined();
   expect(warningFor([], {})).toBeUndefined();
+  await writeFile(path, "ETASK_STORE=etcd://db:2379\nETASK_TOKEN=cut#short");
+  expect(warningFor([], { NODE_ENV: "production" })).toContain("sets another ETASK_STORE");
 });

@@ -42,7 +42,7 @@ test.each<[Record<string, string>, object, string?]>([
   [{ ".env.development": OTHER }, { ETASK_STORE: "embedded:shop" }],
   [{ ".env": SHOP, ".env.development": OTHER, ".env.development.local": `${SHOP}/` }, {}],
   [{ ".env.development": "ETASK_STORE=embedded:./.etask" }, {}],
-  [{ ".env.development": 'ETASK_STORE="open', ".env.development.local/folder": "" }, {}],
+  [{ ".env.development": 'ETASK_STORE="open', ".env.development.local/folder": "" }, {}, "another"],
 ])("the file of a mode: with %j and %j, the warning is %s", async (files, env, warning) => {
   await using project = await makeProject({ ...PROJECT, ...files });
   expectWarning(await project.node("server.js", env), warning);
