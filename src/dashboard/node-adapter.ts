@@ -138,7 +138,7 @@ function bodyOf(own: NodeRequest, parsed: unknown, chunks: Chunks, headers: Head
   // A parser that found no bytes has ended the stream, and may have made up `{}`.
   if (!message.readableDidRead) return message.readableEnded ? null : streamOf(chunks);
   try {
-    return restoreBody(parsed, (own as Additions).rawBody, headers);
+    return restoreBody(parsed, (own as Additions).rawBody, headers, "raw" in own);
   } catch (error) {
     // The route that reads the body refuses it, in its own format and with its own headers.
     return new ReadableStream({ start: (stream) => stream.error(error) });

@@ -13,7 +13,12 @@ import { CHARSET } from "../base/text/body-text.ts";
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the body or some of its digits are gone.
  */
-export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): string | Uint8Array {
+export function restoreBody(
+  parsed: unknown,
+  raw: unknown,
+  headers: Headers,
+  isFastify = false,
+): string | Uint8Array {
   if (parsed === undefined) {
     throw new InvalidOptionsError(
       "The server has already read the request body: pass it to dashboard.node as the third " +
@@ -22,8 +27,7 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
   }
   if (parsed instanceof Uint8Array) {
     // Express decompresses the bytes, and Fastify does not. A changed length shows which happened.
-    // Without a length it is taken for Express, because Fastify keeps bytes only if it is told to.
-    const sent = Number(headers.get("content-length"));
+    const sent = Number(headers.get("content-length") ?? (isFastify ? parsed.length : -1));
     if (sent !== parsed.length) headers.delete("content-encoding");
     return parsed;
   }
@@ -33,7 +37,8 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
     return typeof value === "bigint" ? String(value) : value;
   });
   if (isRounded) {
-    if (typeof raw === "string" || raw instanceof Uint8Array) return restoreBody(raw, raw, headers);
+    if (typeof raw === "string" || raw instanceof Uint8Array)
+      return restoreBody(raw, raw, headers, isFastify);
     throw new InvalidOptionsError(
       "The body has a number beyond 2^53, which the server's JSON parser may have rounded. Mount " +
         "etask as in docs/guides/task-feed.md#mounting, or keep the body's bytes in " +

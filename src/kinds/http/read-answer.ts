@@ -1,4 +1,5 @@
 /** Turns the final response of an HTTP task into the task's result, or into an error. */
+import { isUtf8 } from "node:buffer";
 import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { messageOf } from "../../base/errors.ts";
@@ -50,8 +51,8 @@ function valueIn(answer: HttpAnswer, decode: (json: Uint8Array) => unknown): unk
     try {
       return decode(jsonBytes(answer));
     } catch (error) {
-      // With a text type, the body can be returned as text instead.
-      if (!type.startsWith("text/")) throw notJson(answer, error);
+      // With a text type, the body is returned as text, unless it may be JSON in another charset.
+      if (!type.startsWith("text/") || !isUtf8(body)) throw notJson(answer, error);
     }
   }
   if (!type.startsWith("text/") && !/^application\/(.+\+)?xml$/.test(type)) {
@@ -69,7 +70,7 @@ export function jsonBytes({ body }: HttpAnswer): Buffer {
 /** Quotes the parser or the decoder, whose error is the cause of ours. */
 function notJson(answer: HttpAnswer, error: unknown): HttpBadResponseError {
   const { cause = error } = error as Error;
-  return badResponse(answer, `is not JSON in UTF-8: ${messageOf(cause).replace(/\.$/, "")}`, error);
+  return badResponse(answer, `is not JSON: ${messageOf(cause).replace(/\.$/, "")}`, error);
 }
 
 function badResponse(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {

@@ -151,4 +151,7 @@ test("body: bytes that Fastify has read are still compressed", async () => {
   const url = await server.listen({ port: 0, host: "127.0.0.1" });
   const response = await fetch(url, post(JSON_TYPE, gzipSync(`[${ID}]`), "gzip"));
   expect(await response.json()).toEqual({ value: [ID] });
+  const body = new Blob([gzipSync(`[${ID}]`)]).stream();
+  const chunked = { ...post(JSON_TYPE, "", "gzip"), body, duplex: "half" } as RequestInit;
+  expect(await (await fetch(url, chunked)).json()).toEqual({ value: [ID] });
 });

@@ -65,7 +65,8 @@ test.each([
   ["a member __proto__", "application/json", '{"__proto__":{}}', {}, /is not/],
   ["bytes", "image/png", "x", {}, /neither JSON nor text/],
   ["gzip that is none", "text/plain", "\0", { "content-encoding": "gzip" }, /gzip/],
-  ["JSON in no charset", "application/json", Buffer.of(34, 0xf6, 34), {}, /is not JSON in UTF-8/],
+  ["JSON in Latin-1", "text/json", Buffer.of(34, 0xf6, 34), {}, /is not JSON.*utf-8/i],
+  ["JSON in no charset", "application/json", Buffer.of(34, 0xf6, 34), {}, /is not JSON.*utf-8/i],
 ])("http: %s is a bad response, for good", async (_what, type, body, headers, says) => {
   await using server = await HttpServer.open((_request, response) => {
     response.writeHead(200, { "content-type": type, ...headers }).end(body);
