@@ -26,11 +26,11 @@ const COMMENT = /(^|\s)\/\/.*|\/\*[\s\S]*?\*\//g;
 /** What precedes a frame's position within a call: `this.`, or a compiler's `(0, etask.snooze)`. */
 const START_OF_CALL = /(\bawait\s+)?(\(0, ?[\w$.]+\)|([\w$]+\??\.)*)$/;
 /** A frame's position in the call of a named function, if `^` marks it. */
-const PLAIN_CALL = /\^(await\b|[\w$]+\()|\(0, ?[\w$.]+\)\^\(/;
+const PLAIN_CALL = /\^(await )?[\w$.#]+\(|\(0, ?[\w$.]+\)\^\(/;
 /** A stack trace omits `then`, whose function may keep the value. */
 const CHAINED = /^[^;]*\.then\(/;
 /** The text before a statement, with or without semicolons, or before the operand of `void`. */
-const BEFORE_DROPPED = /([;{})]|\belse|\b(case .*|default):|\bvoid\s*\(?|[\w"'`\]] *\n)\s*$/;
+const BEFORE_DROPPED = /([;{})]|\belse|\bcase [^:?]*:|\bvoid\s*\(?|[\w"'`\]] *\n)\s*$/;
 const BEFORE_RETURNED = /(\breturn|=>) *$/;
 
 const useByPlace = new Map<string, Use>();

@@ -15,7 +15,6 @@ import type { IfRevision } from "../changes/if-revision.ts";
 import { TaskHasParentError, TaskNotFoundError, TaskRunningError } from "../failure.ts";
 import { cleanUpTrees } from "../indexes/cleanup.ts";
 import { dismissFindings, mayHaveFinding } from "../indexes/lasting-findings.ts";
-import { taskKey } from "../keys/keyspace.ts";
 import {
   hasTaskEnded,
   isBeingRemoved,
@@ -103,14 +102,15 @@ export async function refuseUnreadable(store: Store, id: string): Promise<void> 
   throw new RecordMalformedError(`Task ${id} was not removed, because ${whatToDo(records)}`);
 }
 
-function whatToDo({ id, unreadable, state }: TaskRecords): string {
+function whatToDo({ unreadable, state }: TaskRecords): string {
   if (unreadable === "newer") return "a newer etask has written it. Remove it with that release.";
+  const instead = "give new tasks another id and another unique key.";
   if (unreadable === "damaged-state")
-    return `its state is damaged. Restore the key ${taskKey(id, "state")} from a backup.`;
+    return `its state is damaged. Only a restore of the store repairs it, so ${instead}`;
   const next = hasTaskEnded({ state })
     ? "It has ended, and is removed when its retention is over."
-    : "It fails once it is due and a worker takes it, and is removed when its retention is " +
-      "over. Start a worker for its queue. If it stays, run: etask store repair";
+    : "Start a worker for its queue: once the task is due, it fails, or runs if the queue has a " +
+      `copy of its input. Its retention then removes it. Until it has ended, ${instead}`;
   return `its stored input and options are damaged. ${next}`;
 }
 

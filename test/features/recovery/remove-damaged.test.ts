@@ -33,7 +33,7 @@ test.each([{}, { in: "1m" }] as const)(
 );
 
 test.each([
-  ["state", "{", /Restore the key task\/scan-1#state/],
+  ["state", "{", /another id and another unique key/],
   ["spec", '{"v":999}', /newer etask/],
 ])("remove: an unreadable %s is refused, and a bulk removal goes on", async (part, value, text) => {
   await using world = createWorld();
@@ -42,6 +42,7 @@ test.each([
   for (const n of [0, 1, 2]) await scan.delay(`sd${n}`, { id: `scan-${n}` });
   await overwrite(world, `task/scan-1#${part}`, value);
   await expect(app.tasks.remove("scan-1")).rejects.toMatchObject(refusal(text));
+  expect((await scan.delay("sdx", { id: "other", in: "1h" })).created).toBe(true);
   const { ids } = await app.tasks.removeMany({ name: "scan", state: "pending" });
   expect(ids.toSorted()).toEqual(["scan-0", "scan-2"]);
   expect(await app.tasks.remove("scan-0")).toBe(false);

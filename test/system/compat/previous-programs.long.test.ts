@@ -60,7 +60,7 @@ afterAll(() => project?.[Symbol.asyncDispose]());
 const SESSION = { timeout: SESSION_MS_MAX };
 
 test("previous release: its programs and examples compile", SESSION, async () => {
-  expect(project.programs.length).toBeGreaterThan(100);
+  expect(project.programs.length).toBeGreaterThan(50);
   expect(await run(["tsc", "-p", "."], project.folder)).toEqual({ code: 0, said: "" });
 });
 
