@@ -20,6 +20,8 @@ interface Source {
 const PLACES_MAX = 1_000;
 const LINES_AROUND = 20;
 const CHARACTERS_MAX = 300;
+/** Bounds the search for comments, since a line of a minified bundle has megabytes. */
+const SEARCHED_MAX = 4_000;
 /** A frame, other than one with which Node resumes an async function. */
 const CALLER = /^\s+at (?!.*node:internal\/)/;
 const COMMENT = /(^|\s)\/\/.*|\/\*[\s\S]*?\*\//g;
@@ -79,7 +81,7 @@ function sourceAround(at: string, name: string): Source {
   const above = [...lines.slice(Math.max(0, index - LINES_AROUND), index), own.slice(0, offset)];
   const below = [own.slice(offset), ...lines.slice(index + 1)];
   return {
-    before: above.join("\n").replace(COMMENT, "").slice(-CHARACTERS_MAX),
+    before: above.join("\n").slice(-SEARCHED_MAX).replace(COMMENT, "").slice(-CHARACTERS_MAX),
     after: below.join("\n").slice(0, CHARACTERS_MAX),
   };
 }

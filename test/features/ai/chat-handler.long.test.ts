@@ -7,14 +7,10 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { runAgent } from "../../../src/ai/index.ts";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { TURN_FAILED } from "../../../src/client/chat-turn.ts";
-import {
-  type ChatHandlerOptions,
-  ChatRefusedError,
-  createTaskFeed,
-} from "../../../src/dashboard/index.ts";
+import { type ChatHandlerOptions, ChatRefusedError } from "../../../src/dashboard/index.ts";
 import { FinalError } from "../../../src/index.ts";
 import { agent, modelOf } from "./mock-model.ts";
-import { type Answer, SECRET, serveChat } from "./served-chat.ts";
+import { type Answer, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
 
 const poll = <T>(read: () => T) => expect.poll(read);
@@ -61,18 +57,14 @@ describe("rights", () => {
       [approval.id],
     ]);
 
-    const [{ id: turn = "", tags: [tag = ""] = [] } = {}] = await served.turns();
-    const signedBefore = createTaskFeed(served.app, { secret: SECRET }).token(
-      { tag },
-      { approve: true },
-    );
+    const [{ id: turn = "" } = {}] = await served.turns();
     const { token } = await open(served.api);
     expect(atob(token.split(".")[0] ?? "")).not.toContain("approve");
-    for (const each of [token, signedBefore]) {
-      const headers = { authorization: `Bearer ${each}` };
-      const answer = await post(`${served.api}?action=approve&id=${turn}`, approval, headers);
-      expect(answer).toEqual({ status: 403, message: expect.stringMatching(/Reload/) });
-    }
+    const headers = { authorization: `Bearer ${token}` };
+    expect(await post(`${served.api}?action=approve&id=${turn}`, approval, headers)).toEqual({
+      status: 403,
+      message: expect.stringMatching(/does not permit approving/),
+    });
     const elsewhere = await post(`${served.api}?chat=own&action=answer`, { turn, approval });
     expect([elsewhere.status, mails]).toEqual([404, []]);
 

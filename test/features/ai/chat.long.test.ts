@@ -255,7 +255,11 @@ describe("chat", () => {
     await tab.regenerate({ messageId: tab.messages[1]?.id ?? "" });
     await poll(tab.screen).toEqual(["One", "|Try 3", "Two", "|Try 4"]);
     expect(tab.errors).toEqual([TURN_FAILED, expect.stringMatching(/Only the last answer/)]);
-    const again = { message: user(tab.messages[2]?.id ?? "", "Two"), regeneration: "r" };
+    const opened = await fetch(`${served.api}?chat=c&action=open`, {
+      headers: { "x-user": "ada" },
+    });
+    const { version } = await opened.json();
+    const again = { message: user(tab.messages[2]?.id ?? "", "Two"), regeneration: version };
     for (const _ of [1, 2]) await post(`${served.api}?chat=c&action=send`, again);
     expect(await served.turns()).toHaveLength(5);
   });

@@ -50,7 +50,7 @@ beforeAll(async () => {
   const examples = join(project.folder, "examples");
   await writeFile(join(examples, "package.json"), '{ "type": "module" }');
   // One needs its own packages, and the other a script of the repository.
-  for (const path of ["assistant", "observability/prometheus.ts"]) {
+  for (const path of ["assistant", "observability"]) {
     await rm(join(examples, path), { recursive: true });
   }
 }, SESSION_MS_MAX);

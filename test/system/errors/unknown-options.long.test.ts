@@ -234,7 +234,7 @@ const WITHOUT_ROW = {
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
     BaseTask.tags KeyedOptions.tags encrypt().* db db.* use
-    RegisteredTask.* tasks.onFailed`,
+    RegisteredTask.* TaskOptions.onFailed tasks.onFailed`,
   "is the contract between etask and its drivers": `
     EmbeddedStore.* Enqueuer.* EtcdStore.* MemoryStorage.* PendingDeposit.* Store.* StoreInbox.*
     StoreRequests.* StoreUpkeep.*`,
