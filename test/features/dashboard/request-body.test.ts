@@ -8,6 +8,7 @@ import { serveNode } from "../../../src/dashboard/node-adapter.ts";
 import { restoreBody } from "../../../src/dashboard/parsed-body.ts";
 import { refusedWith } from "../../../src/dashboard/refusal.ts";
 import { readBody, readFormOrJson } from "../../../src/dashboard/request-body.ts";
+import { jsonErrorOf } from "../../support/json-error.ts";
 
 const JSON_TYPE = "application/json";
 const FORM = "application/x-www-form-urlencoded";
@@ -71,7 +72,7 @@ test.each<[Sent, number, string]>([
   [[JSON_TYPE, utf16(`\ufeff${TEXT}`)], 400, "not valid UTF-8"],
   [[JSON_TYPE, TEXT, "gzip"], 400, "not valid gzip"],
   [[JSON_TYPE, deflateRawSync(TEXT), "deflate"], 400, "not valid deflate"],
-  [[JSON_TYPE, '{"a":1,}'], 400, "at position 7"],
+  [[JSON_TYPE, '{"a":1,}'], 400, jsonErrorOf('{"a":1,}')],
   [[FORM, "a&".repeat(50_001)], 413, "fields"],
 ])("body: refusal %# names its cause", async (sent, status, cause) => {
   const body = { message: expect.stringContaining(cause) };

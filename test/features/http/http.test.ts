@@ -8,6 +8,7 @@ import { z } from "zod";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { httpTask, responseError, verifySignature } from "../../../src/kinds/http/index.ts";
 import { createAttempt, failureOf, run } from "../../support/attempt.ts";
+import { jsonErrorOf } from "../../support/json-error.ts";
 import { HttpServer, json, NO_HOST } from "./http-server.ts";
 
 test("http: the input is sent as JSON, the answer is the result", async () => {
@@ -61,7 +62,7 @@ test.each([
 });
 
 test.each([
-  ["JSON that is none", "application/json", "{", {}, /is not JSON.* at position 1/],
+  ["JSON that is none", "application/json", "{", {}, jsonErrorOf("{")],
   ["a member __proto__", "application/json", '{"__proto__":{}}', {}, /is not/],
   ["bytes", "image/png", "x", {}, /neither JSON nor text/],
   ["gzip that is none", "text/plain", "\0", { "content-encoding": "gzip" }, /gzip/],
@@ -75,7 +76,7 @@ test.each([
   await expect(run(task)).rejects.toMatchObject({
     code: "HTTP_BAD_RESPONSE",
     final: true,
-    message: expect.stringMatching(says),
+    message: says instanceof RegExp ? expect.stringMatching(says) : expect.stringContaining(says),
   });
 });
 

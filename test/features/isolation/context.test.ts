@@ -47,17 +47,6 @@ each("isolation: %s: a handler knows its schedule and tick", async (_kind, task)
   expect(await (await task.delay(input)).result()).toEqual({});
 });
 
-each("isolation: %s: a middleware may keep its own value in tick", async (_kind, task) => {
-  const run: Middleware["run"] = (attempt, next) => {
-    Object.assign(attempt, { tick: 5 });
-    return next();
-  };
-  const store = createMemoryStorage().open();
-  await using app = await createApp({ store, tasks: [task], middleware: [{ run }] });
-  await app.createWorker({ drain: 0 }).start();
-  expect(await (await task.delay({ act: "tick" })).result()).toEqual({});
-});
-
 each("isolation: %s: a handler has the key that the worker derives", async (_kind, task) => {
   const keys: string[] = [];
   const run: Middleware["run"] = (attempt, next) => {

@@ -46,8 +46,9 @@ test.each(["previous", "current"])("alerts that the %s release has stored go on"
   expect(idsWith("error")).toHaveLength(2);
   for (const id of ["a", "b"]) {
     expect(posts[0]?.text).toMatch(new RegExp(`task ${id} \\(pay\\) could not be undone`));
-    expect(posts[0]?.text).toMatch(new RegExp(`: etask tasks retry ${id}\\b.*$`, "m"));
   }
+  // Findings of one kind and cause are shown together, with the command of the first.
+  expect(posts[0]?.text).toMatch(/For the first only, run: etask tasks retry a$/m);
 
   const resolving = await start(one, record);
   await clock.advance("3m");
