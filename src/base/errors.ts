@@ -106,7 +106,7 @@ export abstract class EtaskError extends Error {
     return this.constructor.name;
   }
 
-  /** As on any other error, an assignment creates an own field. */
+  /** @internal As on any other error, an assignment creates an own field. */
   override set name(value: string) {
     const field = { value, writable: true, enumerable: true, configurable: true };
     Object.defineProperty(this, "name", field);
