@@ -258,7 +258,7 @@ describe("chat", () => {
     const opened = await fetch(`${served.api}?chat=c&action=open`, {
       headers: { "x-user": "ada" },
     });
-    const { version } = await opened.json();
+    const { version } = Object(await opened.json());
     const again = { message: user(tab.messages[2]?.id ?? "", "Two"), regeneration: version };
     for (const _ of [1, 2]) await post(`${served.api}?chat=c&action=send`, again);
     expect(await served.turns()).toHaveLength(5);
