@@ -10,7 +10,7 @@ import type { KeyedOptions, TaskOptions } from "./enqueue-options.ts";
 import type { FailedTask } from "./failed-task.ts";
 import type { TaskHandle } from "./handle.ts";
 import type { Directive } from "./outcome.ts";
-import type { TaskReplayOptions } from "./replay.ts";
+import type { StrictOptions } from "./replay.ts";
 import type { RetryOptions } from "./retry-policy.ts";
 
 /** The function that does the work of a task. */
@@ -22,7 +22,7 @@ export type Handler<In, Out, Progress> = (
 /** The definition of a task, for {@link defineTask}. */
 export interface TaskDefinition<In, Out, Progress>
   extends Omit<TaskOptions, keyof KeyedOptions>,
-    TaskReplayOptions,
+    Pick<StrictOptions, "replay">,
     KeyedOptions<In> {
   readonly name: string;
   /** Schema of the detail that `ctx.progress` takes; only its type is used. */
@@ -65,7 +65,7 @@ type UntypedInput<In> = [In] extends [void]
 /** Changes and additions to a base task, for {@link BaseTask.derive}. */
 export interface TaskExtension<Base, In, Out, Progress, More>
   extends Omit<TaskOptions, keyof KeyedOptions>,
-    TaskReplayOptions,
+    Pick<StrictOptions, "replay">,
     KeyedOptions<In> {
   /** Default: the name of the base task; an app can then have only one of the two. */
   readonly name?: string;

@@ -96,7 +96,7 @@ export function isListed(task: Named): boolean {
 
 /** The first change that cannot be stored with a task, because it is code or affects the worker. */
 function unstorableIn(changes: TaskOptions): string | undefined {
-  const members = ["run", "mapError", "isolate", "onFailed", "replay"];
+  const members = ["run", "mapError", "isolate", "onFailed"];
   const member = members.find((each) => each in changes);
   if (member !== undefined || !changes.retry) return member;
   const { backoff, retryIf, noRetryClasses } = resolveRetry(changes.retry);

@@ -116,7 +116,7 @@ export class MovedUses {
 
   /**
    * Whether only steps that a deploy has added lie between `askedAfter` and this request. Each has
-   * one cause, so they lead back to the same branch. A strict replay has paused at the first of
+   * one cause, so they lead back to the same branch. The workflow has paused at the first of
    * them, unless an operator has accepted it, perhaps in place of the step that `askedAfter` names.
    */
   #followsAddedSteps({ record, created }: StoredStep, askedAfter: Position): boolean {
