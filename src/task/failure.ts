@@ -26,6 +26,8 @@ export * from "./stored-failure.ts";
 export * from "./task-errors.ts";
 export * from "./thrown-errors.ts";
 
+const RESULT_SHAPES = new WeakMap<Error, TaskFailure["resultShape"]>();
+
 /** An error whose `cause` was rebuilt from the store. */
 export interface CopiedCause {
   /**
@@ -93,6 +95,7 @@ export function failureOf(
   const noAlert = hintsOf(thrown).noAlert && code !== "OUTCOME_UNKNOWN" && !isOutcomeUnknown(inner);
   const name = shortened(safeText(safeField(thrown, "name") ?? "Error"), 200);
   const message = storedText(safeField(thrown, "message") ?? "", FAILURE_MESSAGE_MAX);
+  const resultShape = depth === 0 && RESULT_SHAPES.get(thrown);
   const isCodeStorable = typeof code === "string" || typeof code === "number";
   return {
     name,
@@ -109,7 +112,14 @@ export function failureOf(
     ...(fields && { fields }),
     ...(errors.length > 0 ? { errors } : undefined),
     ...(isFinal && { isFinal }),
+    ...(resultShape && { resultShape }),
   };
+}
+
+/** Notes for {@link failureOf} that an error has refused this result of a step. */
+export function noteRefusedResult(error: unknown, result: unknown): void {
+  if (!isError(error) || typeof result !== "object") return;
+  RESULT_SHAPES.set(error, Array.isArray(result) ? "list" : "object");
 }
 
 /** A message or a stack, without the passwords of URLs. */

@@ -18,7 +18,7 @@ const NAMED_TASKS_MAX = 3;
 
 const REMEDIES: Partial<Record<WhyCode, string>> = {
   "unknown-kind": "List it in testApp({ tasks }).",
-  "no-worker": 'Pass worker: { queues: "*" } to testApp.',
+  "no-worker": "Remove the option worker of testApp, or its queues.",
   paused: "Resume it with t.app.queues.resume(name).",
   "limit-paused": "Resume it with t.app.limits.resume(name).",
   "over-budget": "Raise it with t.app.limits.set(name, { starts }).",

@@ -149,7 +149,7 @@ function printReport(output: Output, report: ReplayReport): void {
   }
   if (unchecked.length > 0) {
     output.line(
-      "  A change after I/O outside of a step is not detected. Move that I/O into ctx.step.",
+      "  A return after I/O outside of a step may skip steps unnoticed. Move that I/O into ctx.step.",
     );
   }
   output.line(`${summaryOf(report)}.`);

@@ -12,10 +12,13 @@ import {
   type BytesMax,
   copyResult,
   enlarged,
+  type InstanceCheck,
   outputOf,
   payloadOf,
 } from "../../base/values/payload.ts";
+import { noteRefusedResult } from "../failure.ts";
 import type { SpecRecord } from "../records/records.ts";
+import { type LostGetterList, LostGetters } from "../steps/lost-getters.ts";
 
 /** The payloads that stay limited to 1 MiB even if `payloadBytesMax` is higher. */
 export type Bounded = "signals" | "callbacks" | "chunks" | "agents";
@@ -38,6 +41,37 @@ export function resultOf(
   bounded?: Bounded,
 ): unknown {
   return copyResult(result, { what: "result", of, task, bytesMax, bounded }, checkGetters);
+}
+
+/** The copy of a step's result, and the getters that it has lost. */
+export interface StepResult {
+  readonly result: unknown;
+  readonly getters?: LostGetterList;
+}
+
+/**
+ * Like {@link resultOf}, for the result of a `ctx.step` or `ctx.run`. It notes what the copy loses,
+ * so that the workflow can be stopped if it reads that; see `worker/steps/engine/step-results.ts`.
+ */
+export function stepResultOf(
+  task: string,
+  returned: unknown,
+  bytesMax: BytesMax,
+  of: string = task,
+): StepResult {
+  let lost: LostGetters | undefined;
+  const check: InstanceCheck = (instance, rules, at) => {
+    lost ??= new LostGetters();
+    if (!lost.add(instance, at)) checkGetters(instance, rules);
+  };
+  try {
+    const result = copyResult(returned, { what: "result", of, task, bytesMax }, check);
+    const getters = lost?.list;
+    return getters ? { result, getters } : { result };
+  } catch (error) {
+    noteRefusedResult(error, returned);
+    throw error;
+  }
 }
 
 /** Like {@link resultOf}, for a result that no handler returned. It is checked like an input. */

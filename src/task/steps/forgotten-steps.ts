@@ -19,6 +19,8 @@ import type { SpecRecord } from "../records/records.ts";
 
 type ForgettingFields = Pick<SpecRecord, "round" | "forgot" | "chunk">;
 
+const INDEX_IN_MAP = /\.\d{5}$/;
+
 /** A step's current key. `own` is the key that follows from its name, and never starts with `_`. */
 export function currentKey(spec: ForgettingFields, own: string): string {
   const { forgot } = spec;
@@ -87,5 +89,10 @@ export function extractForgotten<T>(
  * that key itself, or for a task of a map the key and an index, as in `resize.00012`.
  */
 export function stepOfTask(own: string, steps: Pick<ReadonlySet<string>, "has">): string {
-  return steps.has(own) ? own : own.replace(/\.\d{5}$/, "");
+  return steps.has(own) ? own : own.replace(INDEX_IN_MAP, "");
+}
+
+/** Whether a `ctx.run` has started this task. */
+export function isTaskOfRun({ id, parent }: SpecRecord): boolean {
+  return parent !== undefined && !INDEX_IN_MAP.test(id);
 }

@@ -26,6 +26,7 @@ import { isUndoing } from "../../task/records/current.ts";
 import { AttemptContext, type ContextRun } from "../run/attempt-context.ts";
 import { checkedInput } from "../run/call-handler.ts";
 import { earlierCallGotFurther, pauseAfterThrow } from "../steps/engine/pause.ts";
+import { recordedValues, withRecorded } from "../steps/generated-input.ts";
 import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
 import { createStreamWriter } from "../streams/stream-writer.ts";
 import type { DryHost } from "./dry-host.ts";
@@ -58,7 +59,8 @@ export async function callDry(host: DryHost, task: RegisteredTask, appHost: Host
 
 async function replay(host: DryHost, task: RegisteredTask, context: AttemptContext): Promise<void> {
   const { spec, attempt, runtime } = host;
-  const input = await checkedInput(task, spec, copyJson(spec.input));
+  const checked = await checkedInput(task, spec, copyJson(spec.input));
+  const input = withRecorded(checked, spec.input, recordedValues(host.journal, spec));
   // A workflow that is being undone is replayed only until its handler has registered every
   // `undo` function that is needed.
   const undos = isUndoing(attempt.state) ? host.workflow.undos : undefined;

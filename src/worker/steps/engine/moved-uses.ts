@@ -14,6 +14,7 @@ import {
   stepOfRecord,
 } from "../../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition, following, START } from "../../../task/steps/history-position.ts";
+import { hasSucceeded } from "../../../task/steps/manual-retry.ts";
 import {
   type Position,
   raceIn,
@@ -21,7 +22,7 @@ import {
   type StoredStep,
 } from "../../../task/steps/step-record.ts";
 import { acceptedKeys } from "./divergence-accepted.ts";
-import { isSamePosition } from "./divergence-records.ts";
+import { endOfRecorded, isSamePosition } from "./divergence-records.ts";
 import type { StepFields } from "./journal.ts";
 import { isRerunStep } from "./retry-changes.ts";
 import type { Engine, Step } from "./step.ts";
@@ -75,6 +76,21 @@ export class MovedUses {
     const askedAfter = stored?.record.askedAfter;
     if (stored && askedAfter && this.#followsOtherEvent(stored, askedAfter)) return true;
     return this.#isOtherRequest(key, givenName, rank);
+  }
+
+  /**
+   * Whether a use would take a finished record from an earlier place, and no earlier call got this
+   * far. One that did has recorded a second use, if there was any, so a single one has only moved.
+   */
+  isBeyondHistory(key: string): boolean {
+    const workflow = this.#workflow;
+    const { history, journal, undos, host } = workflow;
+    const stored = history.records.get(key);
+    if (!stored || !history.isReacting || undos.phase || host.spec.chunk) return false;
+    const hasEnded = stored.record.done === 1 || hasSucceeded(stored, journal.tasks.get(key));
+    const isEarlier = hasEnded && compare(endOfRecorded(workflow, key, stored), history.last) < 0;
+    const isSameRun = generationOf(stored.record) === journal.generation;
+    return isEarlier && isSameRun && !history.hasPassed(() => true);
   }
 
   /** Whether the event that the handler now responds to is another one than `askedAfter`. */

@@ -12,6 +12,5 @@ export function isUnstorableResult(error: { code?: unknown; message?: string }):
 /** `subject` is what has failed, such as "The step charge of order". */
 export function warnIfUnstorable(error: unknown, subject: string, place: string): void {
   if (!isEtaskError(error) || !CODES.includes(error.code)) return;
-  const what = isUnstorableResult(error) ? "has returned, but counts as failed" : "has failed";
-  warnOfMistake({ kind: "unstorable", warning: `${subject} ${what}: ${error.message}`, place });
+  warnOfMistake({ kind: "unstorable", warning: `${subject} has failed: ${error.message}`, place });
 }

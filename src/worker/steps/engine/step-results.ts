@@ -1,0 +1,99 @@
+/**
+ * Keeps a handler from acting on a part of a step's result that JSON has lost. The work is done, so
+ * the loss stops the workflow only when the handler reads what is missing:
+ *
+ * - For a result that could not be stored at all, such as a `Response`, the handler gets a
+ *   stand-in. Reading that fails the workflow past any `catch`, which would repeat the work.
+ * - The getters of class instances are replaced by ones that pause the workflow.
+ */
+
+import { copyJson } from "../../../base/values/json.ts";
+import { StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
+import type { TaskFailure } from "../../../task/failure.ts";
+import { withLostGetters } from "../../../task/steps/lost-getters.ts";
+import { lostGetter, pausing } from "./misuse.ts";
+import { hadGoneOn, hadPassedMistake } from "./own-errors.ts";
+import type { PausableWorkflow } from "./pause.ts";
+import type { Engine, Step } from "./step.ts";
+import type { Result } from "./step-state.ts";
+import { isUnstorableResult } from "./unstorable.ts";
+
+/** The members of a workflow by which a result can stop it. */
+interface StoppableWorkflow extends PausableWorkflow {
+  /** Notes misuse, which no `catch` can hide. Returns it. */
+  refuse(misuse: StepMisusedError): StepMisusedError;
+  /** Ends the attempt as if the handler had thrown a step's error. */
+  failWith(error: unknown): void;
+}
+
+/** Returns what the handler gets for the end of a step. */
+export function resultForHandler(workflow: StoppableWorkflow, step: Step, result: Result): Result {
+  if ("value" in result) {
+    guardGetters(workflow, step.key, result.value, (name) => readGetter(workflow, step, name));
+    return result;
+  }
+  const shape = step.hasUndo ? undefined : refusalOf(step, result.error)?.resultShape;
+  return shape ? { value: standIn(shape, () => readStandIn(workflow, result.error)) } : result;
+}
+
+/** A copy of the result that is recorded under `key`. Reading a lost getter fails the undo. */
+export function resultForUndo(step: Step, key: string, recorded: unknown): unknown {
+  const result = copyJson(recorded);
+  guardGetters(step.engine, key, result, (name) => {
+    throw lostGetter(step.name, name);
+  });
+  return result;
+}
+
+function guardGetters(
+  { journal }: Engine,
+  key: string,
+  result: unknown,
+  read: (name: string) => undefined,
+): void {
+  const { getters } = journal.tasks.get(key)?.state ?? journal.get(key)?.record ?? {};
+  if (getters) withLostGetters(result, getters, read);
+}
+
+/**
+ * Whether a step's failure must end the workflow, as if no `catch` were there: the step has had its
+ * effect, and nothing can stand in for its result. After the end, a person can resolve the step.
+ */
+export function isFatalResult(step: Step, error: unknown): boolean {
+  return refusalOf(step, error) !== undefined && !hadGoneOn(step.engine);
+}
+
+/** The failure of a step whose work is done, and whose result was refused. */
+function refusalOf({ engine, key, work }: Step, error: unknown): TaskFailure | undefined {
+  if (!(error instanceof StepFailedError) || !isUnstorableResult(error.cause)) return undefined;
+  if (work.keepsEffectOnFailure) return engine.journal.get(key)?.record.error;
+  // A child workflow with undos has taken its work back.
+  const child = engine.journal.tasks.get(key)?.state;
+  return child?.error?.resultShape && !child.undo ? child.error : undefined;
+}
+
+function standIn(shape: NonNullable<TaskFailure["resultShape"]>, read: () => never): object {
+  // Every `await` looks for `then`.
+  const get = (_: object, key: PropertyKey) => (key === "then" ? undefined : read());
+  const traps = { get, has: read, ownKeys: read, getOwnPropertyDescriptor: read };
+  return new Proxy(shape === "list" ? [] : {}, { ...traps, getPrototypeOf: read });
+}
+
+function readStandIn(workflow: StoppableWorkflow, error: unknown): never {
+  if (workflow.undos.phase || workflow.isClosed || workflow.hasReturned) throw error;
+  // An earlier call has gone on without reading it, so a deploy has added the read.
+  if (!workflow.currentTry && hadPassedMistake(workflow)) {
+    throw workflow.refuse(pausing(new StepMisusedError((error as Error).message)));
+  }
+  workflow.failWith(error);
+  throw error;
+}
+
+function readGetter(workflow: StoppableWorkflow, step: Step, name: string): undefined {
+  const { undos, currentTry, isClosed } = workflow;
+  const error = lostGetter(step.name, name);
+  // A pause would run a step's function again, up to this read, in every replay.
+  if (currentTry) throw currentTry.isUndo ? error : workflow.refuse(error);
+  if (undos.phase || isClosed || hadPassedMistake(workflow)) return undefined;
+  throw workflow.refuse(pausing(error));
+}
