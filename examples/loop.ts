@@ -24,7 +24,7 @@ const campaign = defineTask({
   },
 });
 
-await using app = await createApp({ tasks: [send, campaign], strict: true });
+await using app = await createApp({ tasks: [send, campaign] });
 await app.createWorker().start();
 
 const task = await campaign.delay(undefined);

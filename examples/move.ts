@@ -24,7 +24,7 @@ const order = defineTask({
   },
 });
 
-const before = await createApp({ store: source, tasks: [order], strict: true });
+const before = await createApp({ store: source, tasks: [order] });
 await before.createWorker().start();
 const { id } = await order.delay(7);
 await invoiced;
@@ -35,7 +35,7 @@ execFileSync(process.execPath, ["dist/cli/main.js", "store", "copy", source, tar
   stdio: "inherit",
 });
 
-const after = await createApp({ store: target, tasks: [order], strict: true });
+const after = await createApp({ store: target, tasks: [order] });
 await after.createWorker().start();
 await after.tasks.signal(id, paid, 42);
 console.log(await after.tasks.handle(id).result());

@@ -22,7 +22,7 @@ const order = defineTask({
   },
 });
 
-await using app = await createApp({ tasks: [order], strict: true });
+await using app = await createApp({ tasks: [order] });
 await using worker = app.createWorker();
 await worker.start();
 

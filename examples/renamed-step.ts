@@ -6,7 +6,6 @@ const charge = (customer: string) => console.log(`charges ${customer}`);
 
 const before = defineTask({
   name: "order",
-  replay: "strict",
   async run(customer: string, ctx) {
     await ctx.step("charge", () => charge(customer));
     await ctx.sleep("packing", "1d");
@@ -16,7 +15,6 @@ const before = defineTask({
 
 const after = defineTask({
   name: "order",
-  replay: "strict",
   async run(customer: string, ctx) {
     await ctx.step("pay", () => charge(customer), { formerly: ["charge"] });
     await ctx.sleep("packing", "1d");

@@ -30,7 +30,7 @@ const publish = defineTask({
   },
 });
 
-await using app = await createApp({ tasks: [publish], strict: true });
+await using app = await createApp({ tasks: [publish] });
 await using worker = app.createWorker();
 await worker.start();
 

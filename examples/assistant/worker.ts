@@ -2,5 +2,5 @@
 import { createApp } from "etask";
 import { answer, research } from "./tasks.ts";
 
-await using app = await createApp({ tasks: [answer, research], strict: true });
+await using app = await createApp({ tasks: [answer, research] });
 await app.createWorker({ leaseTtl: "5s" }).run();

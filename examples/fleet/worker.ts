@@ -4,7 +4,6 @@ import { nightly, tasks } from "./tasks.ts";
 
 await using app = await createApp({
   tasks,
-  strict: true,
   schedules: [nightly],
   beat: { leaseTtl: "2s" },
 });

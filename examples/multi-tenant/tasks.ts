@@ -24,6 +24,5 @@ export const ingest = defineTask({
 export const openApp = () =>
   createApp({
     tasks: [ingest],
-    strict: true,
     codec: encrypt({ keys: [process.env.ETASK_KEY] }),
   });

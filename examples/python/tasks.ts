@@ -15,7 +15,6 @@ export const checkDisk = defineTask({
 
 export const reboot = defineTask({
   name: "node.reboot",
-  replay: "strict",
   queue: "nodes",
   run: async ({ node }: { node: string }, ctx) => {
     const approval = await ctx.waitFor(approved, { timeout: "1h" });

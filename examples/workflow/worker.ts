@@ -3,7 +3,7 @@ import { createApp } from "etask";
 import { tasks } from "./tasks.ts";
 
 process.once("disconnect", () => process.exit());
-await using app = await createApp({ tasks, strict: true });
+await using app = await createApp({ tasks });
 await using worker = app.createWorker({ leaseTtl: "2s" });
 await worker.start();
 process.send?.("ready");

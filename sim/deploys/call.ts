@@ -107,7 +107,6 @@ export class Call {
 
   /** The unrequested sleeps and waits that may count like work. Open ones may have expired. */
   unrequestedWaits(): Recorded[] {
-    if (!this.type.isStrict) return [];
     return this.#ignored().filter(
       ({ statement, endedBy }) => statement.is === "sleep" && endedBy !== "time",
     );

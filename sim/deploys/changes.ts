@@ -8,7 +8,6 @@ export type Version = 0 | 1;
 /** A type of workflow with both of its versions. */
 export interface Versioned {
   readonly name: string;
-  readonly isStrict: boolean;
   readonly versions: readonly [Block, Block];
   /** The number of edits between them. */
   readonly changes: number;
@@ -41,13 +40,13 @@ const EDITS_IN_BRANCHES = [add, addSleep, remove, rename, rename, replaceAfterSl
 const EDITS = [...EDITS_IN_BRANCHES, addThrow, addCaughtThrow, addReturn];
 
 /** Makes a workflow and changes it up to three times. */
-export function versionedOf(name: string, isStrict: boolean, chance: Chance): Versioned {
+export function versionedOf(name: string, chance: Chance): Versioned {
   const author = new Author(chance);
   const first = author.handler();
   const changes = chance.pick([1, 1, 1, 2, 3]);
   let second = first;
   for (let count = 0; count < changes; count += 1) second = changed(second, author, EDITS);
-  return { name, isStrict, versions: [first, second], changes };
+  return { name, versions: [first, second], changes };
 }
 
 function changed(block: Block, author: Author, edits: readonly Edit[]): Block {

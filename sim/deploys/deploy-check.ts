@@ -43,10 +43,9 @@ export class DeployCheck {
   }
 
   /**
-   * Whether a workflow has run work of both versions, so that neither fits. A lenient one does so
-   * by going on, and then lacks undos. A strict one may, while a branch waits in an added sleep,
-   * or if one edit removes a step with an undo and another adds one behind all recorded work.
-   * So does one for which an operator has accepted other code.
+   * Whether a workflow has run work of both versions, so that neither fits. It may, while a branch
+   * waits in an added sleep, or if one edit removes a step with an undo and another adds one behind
+   * all recorded work. So does one for which an operator has accepted other code.
    */
   needsBothVersions(id: string): boolean {
     const order = this.#orders.get(id);
@@ -56,8 +55,7 @@ export class DeployCheck {
       this.#count("undos of both versions");
       return true;
     }
-    if (!order?.hasGoneOn || order.pausedBy === undefined) return false;
-    return undoes(this.history.tasks.get(id)?.state) && order.owedUndos().length > 0;
+    return false;
   }
 
   /** Whether every task has ended, or was paused by this version. */
@@ -158,7 +156,7 @@ export class DeployCheck {
 
   /** This needs no points. With more edits, a renamed step may also move behind the history. */
   #checkEffect({ id, type, history }: Call, { statement }: Request): void {
-    if (!type.isStrict || type.changes > 1 || !("effect" in statement)) return;
+    if (type.changes > 1 || !("effect" in statement)) return;
     if (this.#order(id).accepted.names(statement.name)) return;
     for (const [name, { statement: other }] of history) {
       if (name !== statement.name && "effect" in other && other.effect === statement.effect)
@@ -184,7 +182,7 @@ export class DeployCheck {
     const isPaused = next.state === "scheduled" && next.waitsFor === "a fix of its code";
     order.pausedBy = isPaused ? call?.version : undefined;
     if (!call) return;
-    if (next.asleep && call.type.isStrict && !undoes(before)) this.#sleeps(call);
+    if (next.asleep && !undoes(before)) this.#sleeps(call);
     if (isPaused) this.#paused(call, next.error?.code === "REPLAY_DIVERGED", undoes(before));
     else if (undoes(before) && isFinal(next.state)) this.#undone(call);
     else if (isFinal(next.state) || beginsUndo(before, next)) this.#ended(call);
@@ -202,21 +200,21 @@ export class DeployCheck {
       ? accepted.uncovered(call, point, step)
       : call.skippedAt(point);
     if (skipped === undefined) return;
-    this.#order(call.id).hasGoneOn = true;
     const text = `version ${call.version} ${what}, but has not requested ${skipped}`;
-    if (call.type.isStrict) this.fail(accepted.exist ? "D7" : "D2", call.id, text);
-    else if (call.unaskedMarkers().some((marker) => isSame(marker.point, point)))
-      this.fail("D3", call.id, `${text}, which follows a ctx.since`);
+    const followsGuard = call.unaskedMarkers().some((marker) => isSame(marker.point, point));
+    if (accepted.exist) this.fail("D7", call.id, text);
+    else if (followsGuard) this.fail("D3", call.id, `${text}, which follows a ctx.since`);
+    else this.fail("D2", call.id, text);
   }
 
   #ended(call: Call): void {
-    const { id, end, type } = call;
+    const { id, end } = call;
     const { isCancelled, isWarned, accepted } = this.#order(id);
     // Nothing is decided after a cancel, and a rescuer's failure is not the handler's.
     if (isCancelled || !this.#isByWorker(id)) return;
     // Rule 13: a step's own failure never pauses a workflow.
     if (!end) return;
-    const changed = type.isStrict ? call.changedKind() : undefined;
+    const changed = call.changedKind();
     if (changed) this.fail("D2", id, `it ends although ${changed} has changed its kind`);
     this.#goesOn(call, end.point, `ends with a ${end.by}`);
     const points = [end, ...call.unrecorded().filter(isWork)].map(({ point }) => point);
@@ -231,19 +229,16 @@ export class DeployCheck {
   }
 
   #undone(call: Call): void {
-    const { id, end, type } = call;
+    const { id, end } = call;
     if (!this.#isByWorker(id)) return;
     const stop = call.unrecorded().find(({ statement }) => !call.history.has(statement.name));
     for (const name of this.#order(id).owedUndos()) {
       if (!call.requests.has(name) && this.#order(id).accepted.risksUndo(name)) continue;
-      // A map has no undo. This one has replaced an interrupted step, whose undo therefore fails.
-      if (!type.isStrict && call.history.get(name)?.statement.is === "map") continue;
       const text = `version ${call.version} loses the undo of ${name}`;
       const { statement } = call.requests.get(name) ?? {};
-      if (statement && (type.isStrict || call.changedKind() === undefined))
-        this.fail("D5", id, text);
-      else if (stop && !end && !statement) this.fail("D5", id, `${text} at ${stop.statement.name}`);
-      else if (end && type.isStrict && call.skippedAt(end.point).includes(name))
+      if (statement) this.fail("D5", id, text);
+      else if (stop && !end) this.fail("D5", id, `${text} at ${stop.statement.name}`);
+      else if (end && call.skippedAt(end.point).includes(name))
         this.fail("D5", id, `${text} by a ${end.by}`);
     }
   }
@@ -269,21 +264,17 @@ export class DeployCheck {
   }
 
   #reasonToDiverge(call: Call, isUndoing: boolean): string | undefined {
-    const { id, type, end } = call;
+    const { id, end } = call;
     const { undoable, succeeded, accepted } = this.#order(id);
-    if (type.isStrict && call.changedKind()) return "a changed kind";
+    if (call.changedKind()) return "a changed kind";
     const lacksUndo = [...undoable].some((name) => succeeded.has(name) && !call.requests.has(name));
     if (isUndoing && lacksUndo && call.unrecorded().length > 0) return "an undo";
-    if (type.isStrict && call.repeatsEffect()) return "new work";
+    if (call.repeatsEffect()) return "new work";
     const waits = call.unrequestedWaits();
     if (accepted.exist && call.unrequested().length + waits.length > 0) return "a further change";
-    const moves = [
-      ...call.unrecorded().filter((each) => type.isStrict || isWork(each)),
-      ...(end ? [end] : []),
-    ];
+    const moves = [...call.unrecorded(), ...(end ? [end] : [])];
     if (moves.every(({ point }) => call.isBeyondUnrequested(point, waits))) return undefined;
-    if (type.isStrict) return end ? "a return" : "new work";
-    return call.unaskedMarkers().length > 0 ? "a ctx.since" : undefined;
+    return end ? "a return" : "new work";
   }
 
   #order(id: string): Order {

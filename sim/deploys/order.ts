@@ -17,8 +17,6 @@ export class Order {
   call: Call | undefined;
   /** The version that has paused it in its last attempt. */
   pausedBy: Version | undefined;
-  /** It has started new work although it had diverged, as only a lenient workflow may. */
-  hasGoneOn = false;
   /** It has started work while a branch slept, and recorded work was unrequested. */
   hasWorkedBesideSleep = false;
   /** It has started work behind a removed step, as rule 16 allows, and that step has an undo. */

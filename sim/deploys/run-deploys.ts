@@ -40,13 +40,13 @@ interface Host {
 
 function typesOf(seed: number): Versioned[] {
   const chance = chanceFor(seed, "programs");
-  return ["a", "b", "c"].map((name) => versionedOf(name, chance.happens(0.6), chance));
+  return ["a", "b", "c"].map((name) => versionedOf(name, chance));
 }
 
 /** Both versions of each workflow of a seed, as lines. */
 export function versionsText(seed: number): string[] {
-  return typesOf(seed).flatMap(({ name, isStrict, versions }) =>
-    versions.map((block, at) => `${name}${isStrict ? ", strict" : ""}, ${at}: ${blockText(block)}`),
+  return typesOf(seed).flatMap(({ name, versions }) =>
+    versions.map((block, at) => `${name}, ${at}: ${blockText(block)}`),
   );
 }
 
@@ -63,7 +63,7 @@ export async function runDeploys(
   const { types = typesOf(seed) } = options;
   const hosts = ["w1", "w2"].map((name) => createHost(name, { seed, network, types, check }));
   const program = () => ({ tasks: [], opened: () => {} });
-  const shared = { seed, network, ledger: new Ledger(), program, changesCode: true };
+  const shared = { seed, network, ledger: new Ledger(), program };
   const user = new Actor(shared, "user", { kind: "beat" });
   const actors = [user, ...hosts.map(({ actor }) => actor)];
   if (options.restores) {
@@ -123,7 +123,7 @@ function createHost(name: string, { seed, network, types, check }: Scene): Host 
     const versionNow = () => (restarts ? first : version);
     return { tasks: tasksOf(types, versionNow, clock, check), opened: () => {} };
   };
-  const world = { seed, network, ledger: new Ledger(), program, changesCode: true };
+  const world = { seed, network, ledger: new Ledger(), program };
   const actor = new Actor(world, name, {
     kind: "worker",
     beat: false,

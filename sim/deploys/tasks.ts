@@ -42,7 +42,6 @@ export function tasksOf(
     defineTask({
       name: type.name,
       retry,
-      ...(type.isStrict && { replay: "strict" as const }),
       run: async (_: null, ctx) => {
         const version = versionNow();
         const call = check.called(ctx, type, version);

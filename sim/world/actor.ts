@@ -43,8 +43,6 @@ export interface ActorWorld {
   readonly declares?: boolean;
   /** Whether they define sagas, whose budgets need the newer layout of the store. */
   readonly sagas?: boolean;
-  /** Whether handlers differ between lives. Otherwise three of four seeds replay strictly. */
-  readonly changesCode?: boolean;
   /** The codec of each life, if there is one. */
   codecOf?(life: SimLife): Codec | undefined;
   /** Other tasks than the usual ones, and what to do with each new app. */
@@ -93,10 +91,6 @@ function usualTasks({ process, clock }: SimLife, world: ActorWorld): BaseTask[] 
     ...(defineFlows(clock, around, ledger.hears.bind(ledger), plain) as BaseTask[]),
     ...(sagas ? defineSagas(clock, ledger, around) : []),
   ];
-}
-
-function replayOf({ seed, changesCode }: ActorWorld): { replay?: "strict" } {
-  return !changesCode && chanceFor(seed, "replay").happens(0.75) ? { replay: "strict" } : {};
 }
 
 /** Enters a life into the journal, and records what its tasks do. */
@@ -199,7 +193,7 @@ export class Actor {
       const isLarge = network.storage.limits.valueBytesMax === SCALED_LIMITS.valueBytesMax;
       const options = { store, tasks, clock, random, beat, codec, logger: false } as const;
       const large = isLarge && { payloadBytesMax: SCALED_PAYLOAD_BYTES };
-      this.#app = await createApp({ ...options, ...large, ...replayOf(this.#with) });
+      this.#app = await createApp({ ...options, ...large });
       recordCalls(witness, this.#app, tasks);
       recordWatches(witness, this.#app);
       program?.opened(this.#app);

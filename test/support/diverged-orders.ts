@@ -9,7 +9,6 @@ export function divergedOrders() {
   let step = "charge";
   const order = defineTask({
     name: "order",
-    replay: "strict",
     async run(_: unknown, ctx) {
       await ctx.step(step, () => {}, { undo: () => {} });
       await ctx.waitFor(packed);

@@ -20,7 +20,7 @@ export async function startDeploys(stage: Stage, own: Partial<AppOptions> = {}):
   let stop = async (): Promise<unknown> => undefined;
   return async (tasks, options) => {
     await world.drive(stop());
-    const app = await world.app(tasks, { replay: "strict", beat: false, ...options });
+    const app = await world.app(tasks, { beat: false, ...options });
     const worker = app.createWorker({ queues: [SHOP], release: RELEASE, drain: 0, awake: 0 });
     await world.drive(worker.start());
     stop = () => worker.stop();

@@ -71,7 +71,7 @@ test("a renamed step does not follow from another error of its release", async (
       name: "mail",
       run: () => (release === "1.1" ? Promise.reject(coded("EMFILE")()) : undefined),
     });
-    const app = await world.app([order, mail], { beat: false, strict: true });
+    const app = await world.app([order, mail], { beat: false });
     await world.drive(app.createWorker({ release, queues: [queue] }).start());
     return app;
   };

@@ -84,7 +84,7 @@ export const PAUSED_STEPS: TaskStepCases<
     expect(finding.command).toBe("etask tasks retry a --accept-code --dry-run");
     expect(finding.cause).toMatch(/^Release "\w{40}" requests the step "pay" where/);
     expect(finding.message).not.toContain("etask");
-    return step(OLD_NAME, true);
+    return step(OLD_NAME);
   },
   async guardChange(stage, step) {
     // A repeated name cannot have `formerly`.
@@ -94,7 +94,7 @@ export const PAUSED_STEPS: TaskStepCases<
     };
     const versions = [repeats, renamed, guarded(repeats, renamed)] as const;
     await fixDeploy(stage, versions, { waitsForNewOrder: true });
-    return step(true);
+    return step();
   },
   async fitHistory(stage, step) {
     const whilePaused = async () => {
@@ -105,11 +105,11 @@ export const PAUSED_STEPS: TaskStepCases<
       await stage.why("a");
     };
     await fixDeploy(stage, [charges, renamed, withFormerly], { whilePaused });
-    return step(true);
+    return step();
   },
   async keepOldStep(stage, step) {
     await fixDeploy(stage, [charges, sleeps, guarded(charges, sleeps)], { waitsForNewOrder: true });
-    return step(true);
+    return step();
   },
   async restorePath(stage, step) {
     const withPath = guarded(charges, renamed);

@@ -105,7 +105,7 @@ export const RELEASE_STEPS: OperatingCases<
     async "a release that fails, and has renamed a step"(stage, step) {
       const start = (release: string, name: string) => {
         const tasks = [jobOf(() => release === "2"), orderOf(stage, name)];
-        return deploy(stage, tasks, { release }, { replay: "strict" });
+        return deploy(stage, tasks, { release });
       };
       const first = await start("1", "charge");
       await work(stage, first, 20);
@@ -124,7 +124,7 @@ export const RELEASE_STEPS: OperatingCases<
     },
     async "a renamed step alone is no failure of the release"(stage) {
       const start = (release: string, name: string) =>
-        deploy(stage, [orderOf(stage, name)], { release }, { replay: "strict" });
+        deploy(stage, [orderOf(stage, name)], { release });
       const first = await start("1", "charge");
       for (let n = 0; n < 30; n += 1) await first.tasks.enqueue("order", n < 16 ? 1 : 30);
       await stage.skip("20s");

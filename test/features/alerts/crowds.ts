@@ -23,7 +23,6 @@ export function every(delay: `${number}${"s" | "m" | "h"}`) {
 export function orderWith(step: string) {
   return defineTask({
     name: "order",
-    replay: "strict",
     async run(_: number, ctx) {
       await ctx.step(step, () => {});
       await ctx.sleep("wait", "20s");

@@ -33,7 +33,7 @@ test.each(Object.entries(HANDLERS))("the longest names: %s", async (code, handle
   const alerts = { send: ({ text }: { text: string }) => void posts.push(text) };
   const deploy = async (letter: string) => {
     const run = (_: undefined, ctx: TaskContext) => handler(ctx, letter) as Promise<unknown>;
-    const task = defineTask({ name, queue, replay: "strict", retry: { attempts: 1 }, run });
+    const task = defineTask({ name, queue, retry: { attempts: 1 }, run });
     const app = await world.app([task], { alerts, beat: true });
     const release = letter.repeat(64);
     await world.drive(app.createWorker({ queues: [queue], release, idle: false }).start());

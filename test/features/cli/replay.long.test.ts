@@ -18,7 +18,6 @@ const MODULE = `
   const mail = defineTask({ name: "mail", limit: { running: 1 }, run: () => {} });
   const order = defineTask({
     name: "order",
-    replay: "strict",
     async run(_, ctx) {
       await mail.delay();
       if (process.env.IO) await writeFile("audit", "order");

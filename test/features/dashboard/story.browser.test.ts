@@ -14,7 +14,6 @@ async function serveOrders() {
   let isRenamed = false;
   const order = defineTask({
     name: "order",
-    replay: "strict",
     onFailed: () => {},
     async run(story: string, ctx) {
       const refund = () => (story === "undo-failed" ? Promise.reject(new Error("No bank")) : null);

@@ -89,7 +89,6 @@ test("a paused workflow names its step, and its replays are no snoozes", async (
   let name = "charge";
   const order = defineTask({
     name: "order",
-    replay: "strict",
     run: async (_: unknown, ctx) => {
       await ctx.step(name, () => {});
       await ctx.sleep("cool off", "45s");

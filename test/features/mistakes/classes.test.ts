@@ -44,11 +44,6 @@ class Grouped extends BaseTask {
   options = { retry: RETRY };
   static defaultJobOptions = { attempts: 3 };
 }
-class Misspelled extends BaseTask {
-  name = "job";
-  run = () => 1;
-  replay = "strct";
-}
 class Getter extends BaseTask {
   name = "job";
   run = () => 1;
@@ -76,10 +71,10 @@ class Trim extends RpcTask {
   maxRetries = 2;
 }
 
-async function warningsOf(task: object, strict: boolean): Promise<string[]> {
+async function warningsOf(task: object): Promise<string[]> {
   using mistakes = noteMistakes();
   await using world = createWorld();
-  await world.app([task as Task], { strict });
+  await world.app([task as Task]);
   return mistakes.seen.map(({ warning }) => warning);
 }
 
@@ -95,25 +90,20 @@ test.each<[string, object, RegExp[]]>([
   ],
   ["a name from Celery", new Celery(), [/max_retries.*attempts: 5/, /on_success.*end of run/]],
   ["a group of options", new Grouped(), [/options\.retry is/, /defaultJobOptions\.attempts is/]],
-  ["an invalid replay", new Misspelled(), [/replay = "strict".*"strct"/]],
   ["an RpcTask", new Trim(CALL), [/static timeout/, /maxRetries.*attempts: 5/]],
-])("classes: %s only warns, even under strict", async (_what, task, expected) => {
-  expect(await warningsOf(task, true)).toEqual(matching(expected));
+])("classes: %s only warns", async (_what, task, expected) => {
+  expect(await warningsOf(task)).toEqual(matching(expected));
 });
 
 test.each<[string, object, RegExp]>([
   ["a getter", new Getter(), /getter or method retry is ignored.*retry = /],
   ["a method", new Method(), /getter or method unique is ignored/],
   ["an option for super", new Passed(), /super\(\{ retry \}\) is ignored.*retry = /],
-])("classes: %s warns, and is an error under strict", async (_what, given, text) => {
+])("classes: %s is refused", async (_what, given, text) => {
   const task = given as Task<void>;
-  expect(await warningsOf(task, false)).toEqual(matching([text]));
   expect([task.retry, task.unique]).toEqual([undefined, undefined]);
-  await expect(createApp({ store: "memory:", tasks: [task], strict: true })).rejects.toThrow(text);
-  await expect(runHandler(task, undefined, { strict: true })).rejects.toThrow(text);
-  using mistakes = noteMistakes();
-  expect([await runHandler(task), await runHandler(task)]).toEqual([1, 1]);
-  expect(mistakes.seen.map(({ warning }) => warning)).toEqual(matching([text]));
+  await expect(createApp({ store: "memory:", tasks: [task] })).rejects.toThrow(text);
+  await expect(runHandler(task)).rejects.toThrow(text);
 });
 
 test("classes: members that the class uses, and real options, raise no warning", async () => {
@@ -123,6 +113,7 @@ test("classes: members that the class uses, and real options, raise no warning",
     static retry = RETRY;
     retry = Right.retry;
     strict = "the user's own";
+    replay = "once more";
     options = { width: 100 };
     concurrency = 2;
     retries = 1;
@@ -141,7 +132,7 @@ test("classes: members that the class uses, and real options, raise no warning",
     repeat = () => {};
     static every() {}
   }
-  expect(await warningsOf(new Right({ queue: "mail", db: {} }), true)).toEqual([]);
+  expect(await warningsOf(new Right({ queue: "mail", db: {} }))).toEqual([]);
 });
 
 test("classes: the getters of a constructor's argument are not called", async () => {
@@ -150,7 +141,7 @@ test("classes: the getters of a constructor's argument are not called", async ()
       throw new Error("No request is in scope.");
     },
   };
-  expect(await warningsOf(new Job(container), true)).toEqual([]);
+  expect(await warningsOf(new Job(container))).toEqual([]);
 });
 
 test("classes: a class itself, or one without run, is refused with advice", async () => {

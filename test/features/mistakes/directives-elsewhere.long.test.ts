@@ -34,7 +34,7 @@ test("agents: directives in methods and beforeCall, and a later accepted call", 
     },
   });
   const tasks = [work, both];
-  await using app = await createApp({ store: "memory:", tasks, strict: true, logger: false });
+  await using app = await createApp({ store: "memory:", tasks, logger: false });
   await app.createWorker().start();
   const method = (how: unknown) => {
     if (how === "throw") throw snooze("1s");
@@ -61,7 +61,7 @@ test("agents: a call that a full agent puts off does not count as done", async (
     run: async (_: number, ctx) => void (await work.run(undefined, ctx)),
   });
   const tasks = [work, wrapper];
-  await using app = await createApp({ store: "memory:", tasks, strict: true, logger: false });
+  await using app = await createApp({ store: "memory:", tasks, logger: false });
   await app.createWorker({ concurrency: 2 }).start();
   const methods = { work: () => Promise.all([started.resolve(), released.promise]) };
   const options = { name: "on", drain: 0, leaseTtl: "1m", callsMax: 1, methods } as const;

@@ -58,7 +58,7 @@ test("thrown: a replay that throws a snooze before its steps is not paused", asy
     await ctx.step("a", () => (isLater = true));
     await ctx.sleep("wait", "1m");
   });
-  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  await using t = await testApp({ tasks: [task], logger: false });
   await t.run(task, 1);
   expect(once()).toBeGreaterThan(2);
 });
@@ -96,7 +96,7 @@ test.each<[string, Run]>([
   ["snooze", (ctx) => ctx.step("a", async () => void (await helper()))],
 ])("dropped: %s is reported once, with its line (%#)", async (name, run) => {
   const task = taskOf(run);
-  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  await using t = await testApp({ tasks: [task], logger: false });
   for (const call of [() => t.run(task, 1), () => runHandler(task, 1)]) {
     using mistakes = noteMistakes();
     await call();

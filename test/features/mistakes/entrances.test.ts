@@ -42,7 +42,7 @@ test.each<[string, (retry: Retry, ctx: TaskContext) => Promise<unknown>]>([
     name: "flow",
     run: async (retry: Retry, ctx) => void (await call(retry, ctx)),
   });
-  const app = await world.app([mail, flow], { strict: true });
+  const app = await world.app([mail, flow]);
   await world.drive(app.createWorker().start());
   for (const retry of POLICIES) {
     using mistakes = noteMistakes();

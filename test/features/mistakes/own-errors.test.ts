@@ -33,17 +33,17 @@ function defineOrder(charge: Charge) {
   return { order, did };
 }
 
-async function start(world: World, order: ReturnType<typeof defineOrder>["order"], strict = true) {
-  const app = await world.app([order, child, mapped], { strict });
+async function start(world: World, order: ReturnType<typeof defineOrder>["order"]) {
+  const app = await world.app([order, child, mapped]);
   await world.drive(app.createWorker({ awake: 0 }).start());
   return app;
 }
 
-async function endOf(charge: Charge, strict: boolean) {
+async function endOf(charge: Charge) {
   await using world = createWorld();
   using mistakes = noteMistakes();
   const { order, did } = defineOrder(charge);
-  await start(world, order, strict);
+  await start(world, order);
   const handles = [await order.delay(undefined), await order.delay(undefined)];
   const [end] = await world.drive(Promise.all(handles.map((handle) => handle.settle())));
   return { ...end, did: [...new Set(did)], mistakes: mistakes.seen };
@@ -60,39 +60,29 @@ const INVALID: Record<string, Charge> = {
   "a wrong timeout of a callback": (ctx) => ctx.callback("approve", { timeout: "soon" as never }),
 };
 
-test.each(Object.entries(INVALID))(
-  "catch: %s is logged once, and still caught",
-  async (_, call) => {
-    const end = await endOf(call, false);
-    expect(end).toMatchObject({ result: "declined", mistakes: [{ kind: "invalid-option" }] });
-  },
-);
-
-test.each(Object.entries(INVALID))("catch: under strict, %s is misuse", async (_, call) => {
-  const end = await endOf(call, true);
+test.each(Object.entries(INVALID))("catch: %s is misuse", async (_, call) => {
+  const end = await endOf(call);
   expect(end).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" }, mistakes: [] });
   expect(end.did).toEqual(["released"]);
 });
 
-test("catch: the warning of an invalid option names the user's line", async () => {
+test("catch: Promise.allSettled hides no invalid option either", async () => {
   const settled: Charge = (ctx) =>
     Promise.allSettled([(async () => ctx.sleep("a", "x" as never))()]);
-  const at = expect.stringMatching(/own-errors\.test\.ts:\d+/);
-  expect(await endOf(settled, false)).toMatchObject({ result: "shipped", mistakes: [{ at }] });
+  expect(await endOf(settled)).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" } });
 });
 
-test.each<[string, Charge, boolean]>([
-  ["the result of a step with an undo, without strict", withUndo, false],
-  ["the result of a step without an undo", (ctx) => ctx.step("notify", unstorable), true],
-  ["a result that is too large", (ctx) => ctx.step("load", () => "x".repeat(300_000)), true],
-  ["the input of a child", (ctx) => ctx.run(child, new Map()), true],
-  ["the result of an input of a chunk", (ctx) => ctx.map(mapped, [1, 2], { chunk: 2 }), true],
-])("catch: %s is only logged", async (_, charge, strict) => {
-  const end = await endOf(charge, strict);
+test.each<[string, Charge]>([
+  ["the result of a step without an undo", (ctx) => ctx.step("notify", unstorable)],
+  ["a result that is too large", (ctx) => ctx.step("load", () => "x".repeat(300_000))],
+  ["the input of a child", (ctx) => ctx.run(child, new Map())],
+  ["the result of an input of a chunk", (ctx) => ctx.map(mapped, [1, 2], { chunk: 2 })],
+])("catch: %s is only logged", async (_, charge) => {
+  const end = await endOf(charge);
   expect(end).toMatchObject({ result: "declined", mistakes: [{ kind: "unstorable" }] });
 });
 
-test("catch: under strict, an unstorable result with an undo ends the workflow until it is resolved", async () => {
+test("catch: an unstorable result with an undo ends the workflow until it is resolved", async () => {
   await using world = createWorld();
   using mistakes = noteMistakes();
   const { order, did } = defineOrder(withUndo);
@@ -114,21 +104,18 @@ test("catch: a step that runs beside such a result is undone too", async () => {
     const booking = ctx.step("book", book, { undo: () => did.push("unbooked") });
     return Promise.allSettled([booking, withUndo(ctx, did)]);
   };
-  expect(await endOf(both, true)).toMatchObject({ state: "failed", did: ["unbooked", "released"] });
+  expect(await endOf(both)).toMatchObject({ state: "failed", did: ["unbooked", "released"] });
 });
 
-test.each([
-  ["an unstorable result", withUndo],
-  ["an invalid option", INVALID["a wrong duration"] as Charge],
-])("catch: a workflow that has passed %s goes on under strict", async (_, charge) => {
+test("catch: a workflow that has passed an invalid option goes on", async () => {
   await using world = createWorld();
-  const { order, did } = defineOrder(charge);
-  const before = await start(world, order, false);
-  await order.delay(undefined, { id: "o" });
+  let charge: Charge = () => Promise.reject(new Error("Declined."));
+  const { order, did } = defineOrder((...given) => charge(...given));
+  await start(world, order);
+  const handle = await order.delay(undefined);
   await world.clock.advance("1m");
-  await world.drive(before.close());
-  const app = await start(world, order);
-  expect(await world.drive(app.tasks.handle("o").result())).toBe("declined");
+  charge = INVALID["a wrong duration"] as Charge;
+  expect(await world.drive(handle.result())).toBe("declined");
   expect(did).toEqual(["declined"]);
 });
 
@@ -136,16 +123,16 @@ test("catch: the step's own error is no mistake, whatever its code", async () =>
   const decline = () => {
     throw Object.assign(new FinalError("Too large for the bank."), { code: "PAYLOAD_TOO_LARGE" });
   };
-  const end = await endOf((ctx) => ctx.step("charge", decline, { undo() {} }), true);
+  const end = await endOf((ctx) => ctx.step("charge", decline, { undo() {} }));
   expect(end).toMatchObject({ result: "declined", mistakes: [] });
 });
 
-test("catch: runHandler takes strict", async () => {
+test("catch: runHandler applies the same rules", async () => {
   const invalid = defineOrder(INVALID["a wrong duration"] as Charge);
-  const refused = runHandler(invalid.order, undefined, { strict: true });
+  const refused = runHandler(invalid.order, undefined);
   await expect(refused).rejects.toMatchObject({ code: "STEP_MISUSED" });
   const { order, did } = defineOrder(withUndo);
-  const failed = runHandler(order, undefined, { strict: true });
+  const failed = runHandler(order, undefined);
   await expect(failed).rejects.toMatchObject({ code: "STEP_FAILED", step: "charge" });
   expect(did).toEqual(["released"]);
 });

@@ -28,19 +28,15 @@ test.each([
   ["handler", taskOf(drop)],
   ["step", taskOf((ctx) => ctx.step("a", () => drop(ctx)))],
   ["workflow", taskOf((ctx) => drop(ctx).then(() => ctx.sleep("a", "1s")))],
-])("put off: a %s that goes on is warned, and fails under strict", async (_, task) => {
-  for (const strict of [false, true]) {
-    using mistakes = noteMistakes();
-    await using t = await testApp({ tasks: [task], strict, logger: false });
-    const handle = await task.delay(1);
-    await t.clock.advance("1m");
-    const { state, attempt, error } = await handle.state();
-    expect({ state, attempt }).toEqual({ state: strict ? "failed" : "succeeded", attempt: 1 });
-    expect(strict ? error?.message : mistakes.seen[0]?.warning).toMatch(ADVICE);
-    const places = strict ? [] : [expect.stringContaining("put-off-calls.test.ts")];
-    expect(mistakes.seen.map(({ at }) => at)).toEqual(places);
-  }
-  await expect(runHandler(task, 1, { strict: true })).rejects.toThrow(ADVICE);
+])("put off: a %s that goes on fails", async (_, task) => {
+  using mistakes = noteMistakes();
+  await using t = await testApp({ tasks: [task], logger: false });
+  const handle = await task.delay(1);
+  await t.clock.advance("1m");
+  const error = { message: expect.stringMatching(ADVICE) };
+  expect(await handle.state()).toMatchObject({ state: "failed", attempt: 1, error });
+  expect(mistakes.seen).toEqual([]);
+  await expect(runHandler(task, 1)).rejects.toThrow(ADVICE);
 });
 
 test("put off: no new step runs, even after a catch, and undos still run", async () => {
@@ -52,7 +48,7 @@ test("put off: no new step runs, even after a catch, and undos still run", async
       await (async () => ctx.step(name, () => done.push(name)))().catch(() => {});
     }
   });
-  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  await using t = await testApp({ tasks: [task], logger: false });
   await expect(t.run(task, 1)).rejects.toThrow(ADVICE);
   expect(done).toEqual(["undo"]);
 });
@@ -63,7 +59,7 @@ test("put off: only its step, or its input of a chunk, fails", async () => {
     const caught = await ctx.step("a", () => drop(ctx)).catch(() => "step");
     return [caught, await ctx.map(item, [1, 2], { chunk: 2 }).catch(() => "map")];
   });
-  await using t = await testApp({ tasks: [task, item], strict: true, logger: false });
+  await using t = await testApp({ tasks: [task, item], logger: false });
   expect(await t.run(task, 1)).toEqual(["step", "map"]);
 });
 
@@ -76,9 +72,11 @@ test("put off: a replay that had passed the call only warns", async () => {
     await ctx.sleep("wait", "1h");
     return ctx.step("report", () => "done");
   });
-  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  await using t = await testApp({ tasks: [task], logger: false });
   expect(await t.run(task, 1)).toBe("done");
-  expect(mistakes.seen).toMatchObject([{ kind: "call-put-off" }]);
+  const at = expect.stringContaining("put-off-calls.test.ts");
+  const warning = expect.stringMatching(ADVICE);
+  expect(mistakes.seen).toMatchObject([{ kind: "call-put-off", warning, at }]);
 });
 
 test("put off: errors and returned directives count as ever", async () => {
@@ -87,9 +85,8 @@ test("put off: errors and returned directives count as ever", async () => {
     runHandler(
       taskOf((ctx) => drop(ctx).then(end)),
       1,
-      { strict: true },
     );
-  expect(await runHandler(format, 1, { strict: true })).toMatchObject({ unbegun: true });
+  expect(await runHandler(format, 1)).toMatchObject({ unbegun: true });
   expect(await after(() => snooze("1s"))).toEqual(snooze("1s"));
   expect(await after(() => retryAt("1s"))).toEqual(retryAt("1s"));
   await expect(after(() => Promise.reject(new Error("own")))).rejects.toThrow(/^own$/);
@@ -110,7 +107,7 @@ test("put off: a copy of the context does not hide the call", async () => {
   const task = rpcTask({ name: "copied", agent: "off", method: "format" }).derive({
     run: async (base, input, ctx) => void (await base(input, { ...ctx, signal: ctx.signal })),
   });
-  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  await using t = await testApp({ tasks: [task], logger: false });
   await expect(t.run(task)).rejects.toThrow("was put off");
 });
 
@@ -125,7 +122,7 @@ test.each(COPIES)("put off: a wrapper that keeps a copy of the wait waits (%#)",
       return returned;
     },
   });
-  await using t = await testApp({ tasks: [task], strict: true, logger: false });
+  await using t = await testApp({ tasks: [task], logger: false });
   const handle = await task.delay(1);
   await t.clock.advance("1s");
   expect(await handle.state()).toMatchObject({ state: "scheduled" });

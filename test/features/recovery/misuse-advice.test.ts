@@ -87,7 +87,7 @@ test.for<[string, StartsOver]>([
   expect(sent).toEqual(Array.from({ length: 1_003 }, (_, user) => user));
 });
 
-test("misuse advice: with strict replay, a fix that starts over too early pauses", async () => {
+test("misuse advice: a fix that starts over too early pauses", async () => {
   const sent: number[] = [];
   const mailerOf = (perRound: number) =>
     defineTask({
@@ -102,7 +102,7 @@ test("misuse advice: with strict replay, a fix that starts over too early pauses
       },
     });
   const mailer = mailerOf(10);
-  await using t = await testApp({ tasks: [mailer], replay: "strict", logger: false });
+  await using t = await testApp({ tasks: [mailer], logger: false });
   const task = await mailer.delay(0);
   await expect(t.until(task.result())).rejects.toThrow("two steps named");
   await t.restart({ tasks: [mailerOf(2)] });

@@ -85,7 +85,7 @@ test("tick: a workflow has it in every replay, and its children have none", asyn
       await ctx.sleep("rest", "1d");
     },
   });
-  await using t = await testApp({ tasks: [task, report], replay: "strict" });
+  await using t = await testApp({ tasks: [task, report] });
   await t.app.schedules.create("once", { task, at: "2030-01-01T01:00:00Z" });
   await t.skip("2h");
   expect(seen.length).toBeGreaterThan(1);

@@ -45,18 +45,21 @@ test("restart: a step that hides a refund fails the test, and a rollback refunds
   expect(did).toEqual(["charge", "refund"]);
 });
 
-test.each(["testApp", "createApp"])("restart: strict replay as an option of %s", async (where) => {
-  const did: string[] = [];
-  const order = orderOf(false, did);
-  const options = { tasks: [order], replay: "strict", logger: false } as const;
-  await using app = await createApp({ ...options, store: "memory:" });
-  await using t = await testApp(where === "testApp" ? options : { app });
-  await order.delay(undefined);
-  await t.skip("1d");
-  await t.restart({ tasks: [orderOf(true, did)] });
-  await expect(t.skip("3d")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
-  expect(did).toEqual(["charge"]);
-});
+test.each(["testApp", "createApp"])(
+  "restart: a divergence fails a test whose tasks come from %s",
+  async (where) => {
+    const did: string[] = [];
+    const order = orderOf(false, did);
+    const options = { tasks: [order], logger: false } as const;
+    await using app = await createApp({ ...options, store: "memory:" });
+    await using t = await testApp(where === "testApp" ? options : { app });
+    await order.delay(undefined);
+    await t.skip("1d");
+    await t.restart({ tasks: [orderOf(true, did)] });
+    await expect(t.skip("3d")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
+    expect(did).toEqual(["charge"]);
+  },
+);
 
 test("restart: a replay does not inherit the branch that has lost a race", async () => {
   const order = defineTask({

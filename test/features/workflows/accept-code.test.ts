@@ -126,7 +126,7 @@ test("accept code: it applies to a child workflow", async () => {
     },
   });
   const top = defineTask({ name: "top", run: (_: undefined, ctx) => ctx.run(child, undefined) });
-  const app = await world.app([top, child], { replay: "strict" });
+  const app = await world.app([top, child]);
   await world.drive(app.createWorker({ awake: 0 }).start());
   const handle = await world.drive(top.delay(undefined, { id: "t" }));
   await world.clock.advance("10s");

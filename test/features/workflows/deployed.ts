@@ -1,6 +1,5 @@
 /** An order whose code a test replaces while it sleeps. */
 import {
-  type AppOptions,
   type BaseTask,
   defineSignal,
   defineTask,
@@ -35,10 +34,7 @@ export interface Kit {
 export type Code = (kit: Kit) => Promise<unknown>;
 
 /** Runs an order with the `first` code until it sleeps. */
-export async function deployed(
-  first: Code,
-  options: Pick<AppOptions, "replay"> = { replay: "strict" },
-) {
+export async function deployed(first: Code) {
   const world = createWorld();
   const done: string[] = [];
   const work = defineTask({ name: "work", run: (name: string) => done.push(name) });
@@ -68,7 +64,7 @@ export async function deployed(
   });
   let code = first;
   const order = defineTask({ name: "order", run: (_: undefined, ctx) => code(kitOf(ctx)) });
-  const app = await world.app([order, work, slow], options);
+  const app = await world.app([order, work, slow]);
   const worker = app.createWorker({ awake: "1s", drain: 0 });
   await world.drive(worker.start());
   const handle = await world.drive(order.delay(undefined));
@@ -80,6 +76,11 @@ export async function deployed(
     },
     async wake() {
       await world.drive(handle.signal(packed));
+      await world.clock.advance("10s");
+    },
+    /** Accepts the code that has paused the order. */
+    async accept() {
+      await world.drive(handle.retry({ acceptCode: true }));
       await world.clock.advance("10s");
     },
     why: async () => (await world.drive(app.tasks.why(handle.id))).reasons[0],

@@ -1,15 +1,13 @@
 /** Rule 16: divergences behind a new sleep, and in the replay for the undos. */
 import { expect, test } from "vitest";
-import { noteEvents } from "../../support/events.ts";
 import { type Code, deployed, inOrder } from "./deployed.ts";
 
 const DIVERGED = { error: { code: "REPLAY_DIVERGED" } };
-const LENIENT = {};
 /** No step follows the charge, so no record shows that the handler has received its result. */
 const CHARGING: Code = async ({ step, wait }) => {
   await Promise.all([step("charge"), wait()]);
 };
-/** Its time has passed, so that a strict workflow runs it too. */
+/** Its time has passed, so that it is no divergence. */
 const sleep =
   (name: string): Code =>
   ({ ctx }) =>
@@ -25,7 +23,7 @@ test("divergence: new sleeps do not hide that the last recorded step was renamed
 });
 
 test("divergence: ctx.since behind a new sleep knows that the old path was taken", async () => {
-  await using order = await deployed(CHARGING, LENIENT);
+  await using order = await deployed(CHARGING);
   order.deploy(
     inOrder(sleep("one"), ({ ctx, step }) => step(ctx.since("bank") ? "pay" : "charge")),
   );
@@ -63,18 +61,10 @@ test("divergence: a new sleep does not bring back a removed map that lies behind
   expect(order.done).toEqual(["items", "ship"]);
 });
 
-test("divergence: without the option, a renamed step behind a new sleep warns", async () => {
-  using events = noteEvents("etask:task:step-passed-by");
-  await using order = await deployed(CHARGING, LENIENT);
-  order.deploy(inOrder(sleep("one"), "pay", "wait"));
-  await order.wake();
-  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay" }]);
-});
-
 test("divergence: a sleep on each path does not hide a ctx.since from old code", async () => {
   const old = inOrder(sleep("old"), "charge", "wait");
   const fresh = inOrder(sleep("new"), "pay", "wait");
-  await using order = await deployed((kit) => (kit.ctx.since("bank") ? fresh : old)(kit), LENIENT);
+  await using order = await deployed((kit) => (kit.ctx.since("bank") ? fresh : old)(kit));
   order.deploy(old);
   await order.wake();
   expect(order.done).toEqual(["pay"]);
@@ -83,7 +73,7 @@ test("divergence: a sleep on each path does not hide a ctx.since from old code",
 test.each<[string, Code]>([
   ["an early return", inOrder()],
   ["a caught change of kind", (kit) => kit.child("charge").catch(() => kit.step("apologize"))],
-])("divergence: %s loses no undo of a strict workflow", async (_, changed) => {
+])("divergence: %s loses no undo", async (_, changed) => {
   const saga = inOrder((kit) => kit.undoable("charge"), "wait");
   await using order = await deployed(saga);
   order.deploy(changed);

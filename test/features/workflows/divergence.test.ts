@@ -2,22 +2,13 @@
 
 import { expect, test } from "vitest";
 import { z } from "zod";
-import {
-  again,
-  BaseTask,
-  createApp,
-  declareTask,
-  defineTask,
-  FinalError,
-} from "../../../src/index.ts";
-import { replayOptionOf } from "../../../src/task/define/replay.ts";
+import { again, defineTask, FinalError } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { noteEvents } from "../../support/events.ts";
 import { type Code, deployed, inOrder, packed } from "./deployed.ts";
 
 const ORDER = inOrder("charge", "ship", "wait", "mail");
 const SUCCEEDED = { state: "succeeded" };
-const LENIENT = {};
 const nap: Code = ({ ctx }) => ctx.sleep("nap", "1s");
 
 test.each<[string, Code, RegExp]>([
@@ -52,7 +43,7 @@ test.each<[string, Code, RegExp]>([
     (kit) => kit.child("charge"),
     /another type or task for the step "charge"/,
   ],
-])("divergence: %s pauses a strict workflow until the rollback", async (_, changed, text) => {
+])("divergence: %s pauses a workflow until the rollback", async (_, changed, text) => {
   await using order = await deployed(ORDER);
   order.deploy(changed);
   await order.wake();
@@ -163,11 +154,12 @@ test("divergence: an added child whose input is refused undoes nothing", async (
   expect(order.done).toEqual(["charge", "ship"]);
 });
 
-test("divergence: without the option, a workflow that fails gets the warning too", async () => {
+test("divergence: after an acceptance, a workflow that fails gets a warning", async () => {
   using events = noteEvents("etask:task:step-passed-by");
-  await using order = await deployed(ORDER, LENIENT);
-  order.deploy(inOrder("charge", "refund", () => Promise.reject(new Error("Bug."))));
+  await using order = await deployed(ORDER);
+  order.deploy(inOrder("charge", "refund", () => Promise.reject(new FinalError("Bug."))));
   await order.wake();
+  await order.accept();
   expect(await order.end()).toMatchObject({ state: "failed" });
   expect(events.seen).toMatchObject([{ step: "ship", instead: "refund" }]);
 });
@@ -180,7 +172,7 @@ test("divergence: a change behind I/O only warns", async () => {
   order.deploy(inOrder(io, "pay", "ship", "wait"));
   await order.wake();
   expect(pauses.seen).toEqual([]);
-  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay", strict: true }]);
+  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay" }]);
 });
 
 const patient: Code = ({ ctx }) => ctx.waitFor(packed, { timeout: "1m" });
@@ -204,31 +196,10 @@ test("divergence: a wait with an unread signal counts after its timeout too", as
   expect(order.done).toEqual(["charge"]);
 });
 
-test.each<[string, Code, object[]]>([
-  ["an added step", inOrder("audit", ORDER), []],
-  ["an added sleep", inOrder(nap, ORDER), []],
-  ["a return before a wait", inOrder("charge", "ship"), []],
-  ["an early return", inOrder("charge"), [{ step: "ship", instead: "return" }]],
-  [
-    "an added and a renamed step",
-    inOrder("audit", "charge", "send", "wait"),
-    [{ step: "ship", instead: "send" }],
-  ],
-])("divergence: without the option, a workflow goes on after %s", async (_, code, warnings) => {
-  using pauses = noteEvents("etask:task:paused");
-  using events = noteEvents("etask:task:step-passed-by");
-  await using order = await deployed(ORDER, LENIENT);
-  order.deploy(code);
-  await order.wake();
-  expect(await order.end()).toEqual(SUCCEEDED);
-  expect(pauses.seen).toEqual([]);
-  expect(events.seen).toMatchObject(warnings);
-});
-
-test("divergence: old code on the path of a ctx.since pauses without the option", async () => {
+test("divergence: old code on the path of a ctx.since pauses", async () => {
   const pay: Code = ({ ctx, step }) => step(ctx.since("新银行") ? "pay" : "charge");
   const next = inOrder(pay, "ship", "wait");
-  await using order = await deployed(next, LENIENT);
+  await using order = await deployed(next);
   order.deploy(ORDER);
   await order.wake();
   expect((await order.why())?.text).toMatch(/does not call ctx\.since\("新银行"\)/);
@@ -241,7 +212,7 @@ test("divergence: new code follows old code that has passed an unused marker", a
   const pay: Code = (kit) =>
     inOrder(...(kit.ctx.since("bank") ? ["wait", "pay"] : ["charge"]))(kit);
   const night: Code = ({ ctx }) => ctx.sleep("night", "1m");
-  await using order = await deployed(beside(pay, night), LENIENT);
+  await using order = await deployed(beside(pay, night));
   order.deploy(beside(inOrder("charge"), night));
   await order.wake();
   order.deploy(beside(pay, night));
@@ -250,9 +221,9 @@ test("divergence: new code follows old code that has passed an unused marker", a
   expect(order.done).toEqual(["charge"]);
 });
 
-test("divergence: a step that hides an undo pauses without the option", async () => {
+test("divergence: a step that hides an undo pauses", async () => {
   const saga = inOrder((kit) => kit.undoable("charge"), "wait");
-  await using order = await deployed(saga, LENIENT);
+  await using order = await deployed(saga);
   order.deploy(inOrder("audit", saga));
   await order.world.drive(order.handle.cancel());
   await order.world.clock.advance("10s");
@@ -330,7 +301,6 @@ test("divergence: a test sees it in a check, and in the replay for an undo", asy
   const version = (returns: boolean) =>
     defineTask({
       name: "order",
-      replay: "strict",
       async run(_: undefined, ctx) {
         await ctx.step("check", () => {});
         if (returns) return;
@@ -347,25 +317,4 @@ test("divergence: a test sees it in a check, and in the replay for an undo", asy
   expect(groups).toMatchObject([{ problem: "diverges", recorded: "charge" }]);
   await t.app.tasks.cancel(id);
   await expect(t.skip("1m")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
-});
-
-test("replay option: derived and implemented tasks keep it, and a wrong value is refused", async () => {
-  const run = () => {};
-  const strict = declareTask({ name: "order", replay: "strict" }).implement({ run });
-  expect(replayOptionOf(strict.derive({ name: "copy" }))).toEqual({ replay: "strict" });
-  expect(replayOptionOf(strict.derive({ replay: "lenient" }))).toEqual({ replay: "lenient" });
-  const wrong = { replay: true as never };
-  const message = "replay must be one of strict, lenient; got true.";
-  expect(() => defineTask({ name: "order", run, ...wrong })).toThrow(message);
-  expect(() => strict.derive(wrong)).toThrow(message);
-  await expect(async () => createApp({ store: "memory:", ...wrong })).rejects.toThrow(message);
-});
-
-test("replay option: a subclass may use the name for something else", () => {
-  class Video extends BaseTask {
-    readonly name = "video";
-    replay = () => "once more";
-    run = () => this.replay();
-  }
-  expect(replayOptionOf(new Video().derive({ name: "clip" }))).toEqual({});
 });

@@ -95,22 +95,19 @@ test("replay: groups divergences, says what they would do, and starts no step", 
   const group = { name: "order", problem: "diverges", requested: "pay", recorded: "charge" };
   expect(report).toMatchObject({
     affected: 12,
-    groups: [{ ...group, effect: "continue", count: 12 }],
+    groups: [{ ...group, effect: "pause", count: 12 }],
   });
   expect(report.groups[0]?.ids).toHaveLength(10);
-  const paused = { groups: [{ ...group, effect: "pause" }] };
-  expect(await old.replay(renamed, { replay: "strict" })).toMatchObject(paused);
-  expect(await old.replay(renamed, {}, { replay: "strict" })).toMatchObject(paused);
   expect(calls).toEqual([]);
 });
 
 test.each<[string, Handler, object, string, string]>([
-  ["an early return", () => {}, {}, "diverges", "continue"],
+  ["an early return", () => {}, {}, "diverges", "pause"],
   ["a bug", throwing(new TypeError("bug")), {}, "throws", "pause"],
   ["a FinalError", throwing(new FinalError("no")), {}, "throws", "fail"],
   ["a stricter schema", ORDER, { input: z.number() }, "throws", "pause"],
   ["isolation", ORDER, { isolate: "thread" }, "throws", "fail"],
-  ["another kind of step", (ctx) => ctx.run(double, 1, { as: "charge" }), {}, "diverges", "fail"],
+  ["another kind of step", (ctx) => ctx.run(double, 1, { as: "charge" }), {}, "diverges", "pause"],
   ["a handler that hangs", never, {}, "hangs", "wait"],
 ])("replay: reports %s", async (_, run, task, problem, effect) => {
   await using old = await deployed(ORDER, 2);
@@ -373,13 +370,10 @@ test("replay: names the types whose steps follow I/O of their own", async () => 
   });
 });
 
-test("replay: a skipped wait affects only a strict workflow", async () => {
+test("replay: reports a skipped wait", async () => {
   await using old = await deployed(steps("charge"));
   const early: Handler = (ctx) => ctx.step("charge", () => {});
-  expect(await old.replay(early)).toEqual(CLEAN);
-  expect((await old.replay(early, { replay: "strict" })).groups).toMatchObject([
-    { recorded: "go" },
-  ]);
+  expect((await old.replay(early)).groups).toMatchObject([{ recorded: "go" }]);
 });
 
 test("replay: reports a renamed callback", async () => {
@@ -387,6 +381,6 @@ test("replay: reports a renamed callback", async () => {
     (name: string): Handler =>
     async (ctx) =>
       (await ctx.callback(name)).result();
-  await using old = await deployed(asking("ok"), 1, { replay: "strict" });
+  await using old = await deployed(asking("ok"));
   expect((await old.replay(asking("approval"))).groups).toMatchObject([{ recorded: "ok" }]);
 });

@@ -13,7 +13,6 @@ import { type Code, deployed, inOrder, packed } from "./deployed.ts";
 
 const SUCCEEDED = { state: "succeeded" };
 const FAILED = { state: "failed", error: { message: "No stock." } };
-const LENIENT = {};
 const KINDS = ["step", "undoable", "child", "undoableChild", "map"] as const;
 
 type Kind = (typeof KINDS)[number];
@@ -40,27 +39,25 @@ async function retry(order: Order, options: { from?: string; rerun?: string[] } 
   return order.end();
 }
 
-/** An order in which a lenient deploy has repeated `charge` as `pay`, and that sleeps on. */
+/** An order in which an accepted deploy has repeated `charge` as `pay`, and that sleeps on. */
 async function chargedTwice(kind: Kind, around = (code: Code) => code) {
-  const order = await deployed(around(inOrder(named(kind, "charge"), "wait", rest)), LENIENT);
+  const order = await deployed(around(inOrder(named(kind, "charge"), "wait", rest)));
   order.deploy(around(inOrder(named(kind, "pay"), "wait", rest)));
   await order.wake();
+  await order.accept();
   expect(order.done).toEqual(["charge", "pay"]);
   order.done.length = 0;
   return order;
 }
 
-test.each(KINDS.flatMap((kind) => [[kind, "strict"] as const, [kind, "lenient"] as const]))(
-  "formerly: a renamed %s is not repeated in a %s replay",
-  async (kind, replay) => {
-    using events = noteEvents("etask:task:step-passed-by");
-    await using order = await deployed(inOrder(named(kind, "charge card"), "wait"), { replay });
-    order.deploy(inOrder(named(kind, "pay", "bill", "charge card"), "wait", "mail"));
-    await order.wake();
-    expect(await order.end()).toEqual(SUCCEEDED);
-    expect([order.done, events.seen]).toEqual([["charge card", "mail"], []]);
-  },
-);
+test.each(KINDS)("formerly: a renamed %s is not repeated", async (kind) => {
+  using events = noteEvents("etask:task:step-passed-by");
+  await using order = await deployed(inOrder(named(kind, "charge card"), "wait"));
+  order.deploy(inOrder(named(kind, "pay", "bill", "charge card"), "wait", "mail"));
+  await order.wake();
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect([order.done, events.seen]).toEqual([["charge card", "mail"], []]);
+});
 
 test.each(KINDS)("formerly: a new workflow records a %s under its present name", async (kind) => {
   await using order = await deployed(inOrder(named(kind, "pay", "charge"), "wait"));
@@ -96,7 +93,6 @@ test.each(["run", "map"] as const)("formerly: ctx.%s waits for its open child", 
   const version = (options: { as?: string; formerly?: string[] }) =>
     defineTask({
       name: "order",
-      replay: "strict",
       async run(_: undefined, ctx) {
         await (method === "run" ? ctx.run(bank, 1, options) : ctx.map(bank, [1], options));
       },
@@ -137,8 +133,7 @@ test("formerly: after an acceptance, neither name pauses the workflow again", as
   await using order = await deployed(inOrder("charge", "wait", rest, "mail"));
   order.deploy(inOrder("pay", "wait", rest, "mail"));
   await order.wake();
-  await order.world.drive(order.handle.retry({ acceptCode: true }));
-  await order.world.clock.advance("10s");
+  await order.accept();
   const hour: Code = ({ ctx }) => ctx.sleep("hour", "1h");
   order.deploy(inOrder(named("step", "pay", "charge"), "wait", rest, "mail", hour));
   await order.world.clock.advance("30m");
@@ -148,7 +143,7 @@ test("formerly: after an acceptance, neither name pauses the workflow again", as
 });
 
 test("formerly: a success goes before a repetition that has not ended", async () => {
-  await using order = await deployed(inOrder("charge", "wait"), LENIENT);
+  await using order = await deployed(inOrder("charge", "wait"));
   const retry = { attempts: 9, delay: "1m" } as const;
   const refused = () => Promise.reject(new Error("Paid."));
   order.deploy(inOrder("wait", ({ ctx }) => ctx.step("pay", refused, { retry })));
@@ -170,9 +165,10 @@ test("formerly: a failure that the handler has responded to stays its outcome", 
         () => kit.step("ship"),
         () => kit.step("apologize"),
       );
-  await using order = await deployed(inOrder("charge", "wait"), LENIENT);
+  await using order = await deployed(inOrder("charge", "wait"));
   order.deploy(inOrder(pay({}), rest));
   await order.wake();
+  await order.accept();
   order.deploy(inOrder(pay({ formerly: ["charge"] }), rest));
   expect([await order.end(), order.done]).toEqual([SUCCEEDED, ["charge", "apologize"]]);
 });
@@ -185,7 +181,7 @@ test("formerly: a catch sees the name that its own code has given the step", asy
       const error = await step.catch((error) => error);
       await kit.step(error instanceof StepFailedError && error.step === name ? "invoice" : "other");
     };
-  await using order = await deployed(inOrder(charge("charge"), "wait"), LENIENT);
+  await using order = await deployed(inOrder(charge("charge"), "wait"));
   order.deploy(inOrder(charge("pay", { formerly: ["charge"] }), "wait"));
   await order.wake();
   expect([await order.end(), order.done]).toEqual([SUCCEEDED, ["invoice"]]);
@@ -332,16 +328,12 @@ test.each<[string, Kind, Code]>([
   ["task", "child", ({ ctx }) => ctx.run(other, undefined, { formerly: ["charge"] })],
 ])("formerly: another %s still diverges", async (_, kind, code) => {
   const first = inOrder(named(kind, "charge"), "wait");
-  await using strict = await deployed(first);
-  strict.deploy(code);
-  await strict.wake();
-  expect((await strict.why())?.text).toContain('another type or task for the step "charge"');
-  expect((await strict.handle.state())?.error?.message).toMatch(/recorded as .* but is now /);
-  await using lenient = await deployed(first, LENIENT);
-  lenient.deploy(code);
-  await lenient.wake();
-  expect(await lenient.end()).toMatchObject({ error: { code: "STEP_MISUSED" } });
-  expect([strict.done, lenient.done]).toEqual([["charge"], ["charge"]]);
+  await using order = await deployed(first);
+  order.deploy(code);
+  await order.wake();
+  expect((await order.why())?.text).toContain('another type or task for the step "charge"');
+  expect((await order.handle.state())?.error?.message).toMatch(/recorded as .* but is now /);
+  expect(order.done).toEqual(["charge"]);
 });
 
 const pay = named("step", "pay", "charge");

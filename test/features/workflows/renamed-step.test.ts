@@ -33,7 +33,7 @@ async function incident(options: Pick<AppOptions, "codec"> = {}) {
         await ctx.waitFor(packed);
       },
     });
-    return world.app([order], { replay: "strict", ...options });
+    return world.app([order], { ...options });
   };
   let stop = async () => {};
   const deploy = async (release: string, name: string, formerly?: string[]) => {

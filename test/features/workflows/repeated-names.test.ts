@@ -1,7 +1,6 @@
 /** A name that is used again is numbered, and refused where the numbers could shift. */
 import { expect, test } from "vitest";
 import {
-  type AppOptions,
   again,
   defineSignal,
   defineTask,
@@ -30,13 +29,13 @@ function defineSend(did: Kit["did"]) {
 }
 
 /** Starts a workflow that is replayed after every wait. */
-async function start(run: (ctx: TaskContext, kit: Kit) => unknown, options: AppOptions = {}) {
+async function start(run: (ctx: TaskContext, kit: Kit) => unknown) {
   const world = createWorld();
   const effects: string[] = [];
   const did = (effect: string) => effects[effects.push(effect) - 1] as string;
   const kit = { did, io: (ms: number) => world.clock.sleep(ms), send: defineSend(did), version: 1 };
   const flow = defineTask({ name: "flow", run: (_: unknown, ctx) => run(ctx, kit) });
-  const app = await world.app([flow, kit.send], { strict: true, ...options });
+  const app = await world.app([flow, kit.send]);
   await world.drive(app.createWorker({ awake: 0 }).start());
   const handle = await flow.delay(null, { id: "f" });
   const end = async () => {
@@ -56,6 +55,11 @@ function fail(): never {
   throw new FinalError("Declined.");
 }
 
+const paused = (why: RegExp) => ({
+  state: "scheduled",
+  paused: true,
+  error: { message: expect.stringMatching(why) },
+});
 const refused = (why: RegExp) => ({
   state: "failed",
   error: { code: "STEP_MISUSED", message: expect.stringMatching(why) },
@@ -280,7 +284,7 @@ test.each<[string, (ctx: TaskContext, kit: Kit) => Promise<unknown>, RegExp]>([
     /named mail#2\./,
   ],
 ])("repeated names: refused for %s", async (_, run, why) => {
-  await using flow = await start(run, { replay: "lenient" });
+  await using flow = await start(run);
   expect(await flow.end()).toMatchObject(refused(why));
 });
 
@@ -320,19 +324,13 @@ const saga = async (ctx: TaskContext, { io, version }: Kit) => {
   return labels;
 };
 
-test("repeated names: a retry that changes the order is refused", async () => {
-  await using flow = await start(saga, { replay: "lenient" });
-  await flow.end();
-  expect(await flow.retry()).toMatchObject(refused(/label now follows another step/));
-});
-
-test("repeated names: under strict replay it pauses, and a retry from before the loop works", async () => {
+test("repeated names: a retry that changes the order pauses, and one from before the loop works", async () => {
   await using flow = await start(async (ctx, kit) => {
     await ctx.step("begin", () => {});
     return saga(ctx, kit);
   });
   await flow.end();
-  expect(await flow.retry()).toMatchObject({ state: "scheduled", paused: true });
+  expect(await flow.retry()).toMatchObject(paused(/label now follows another step/));
   await flow.world.drive(flow.handle.cancel());
   expect(await flow.end()).toMatchObject({ state: "cancelled" });
   expect(await flow.retry({ from: "begin" })).toMatchObject({ result: ["a", "b"] });
@@ -436,49 +434,40 @@ test("repeated names: a retry passes a race whose losers were undone", async () 
 });
 
 test("repeated names: a use does not get the result of one in a catch block", async () => {
-  await using flow = await start(
-    async (ctx, { did, version }) => {
-      const charge = ctx.step("charge", () => version > 1 || fail());
-      await charge.catch(() => ctx.step("mail", () => did("apologize")));
-      await ctx.step("mail", () => did("report"));
-      return version > 1 || fail();
-    },
-    { replay: "lenient" },
-  );
+  await using flow = await start(async (ctx, { did, version }) => {
+    const charge = ctx.step("charge", () => version > 1 || fail());
+    await charge.catch(() => ctx.step("mail", () => did("apologize")));
+    await ctx.step("mail", () => did("report"));
+    return version > 1 || fail();
+  });
   await flow.end();
-  expect(await flow.retry({ rerun: ["charge"] })).toMatchObject(refused(/another step/));
+  expect(await flow.retry({ rerun: ["charge"] })).toMatchObject(paused(/another step/));
 });
 
 test("repeated names: a finished use does not run again under a number that a retry has freed", async () => {
-  await using flow = await start(
-    async (ctx, { did, io, version }) => {
-      const slow = ctx.step("slow", () => io(100)).then(() => ctx.step("mail", () => did("slow")));
-      await ctx.step("reserve", () => io(version === 1 ? 10 : 500), { undo() {} });
-      await ctx.step("mail", () => did("quick"), { undo() {} });
-      await slow;
-      return version > 1 || fail();
-    },
-    { replay: "lenient" },
-  );
+  await using flow = await start(async (ctx, { did, io, version }) => {
+    const slow = ctx.step("slow", () => io(100)).then(() => ctx.step("mail", () => did("slow")));
+    await ctx.step("reserve", () => io(version === 1 ? 10 : 500), { undo() {} });
+    await ctx.step("mail", () => did("quick"), { undo() {} });
+    await slow;
+    return version > 1 || fail();
+  });
   await flow.end();
-  expect(await flow.retry()).toMatchObject(refused(/mail#2 now follows/));
+  expect(await flow.retry()).toMatchObject(paused(/mail#2 now follows/));
   expect(flow.effects).toEqual(["quick", "slow"]);
 });
 
 test("repeated names: parallel uses do not shift into a number that a retry has freed", async () => {
-  await using flow = await start(
-    async (ctx, { did, io, version }) => {
-      const mail = (text: string) =>
-        ctx.step("mail", () => did(text), text === "b" ? {} : { undo() {} });
-      const both = ctx.step("slow", () => io(100)).then(() => Promise.all([..."bc"].map(mail)));
-      await ctx.step("reserve", () => io(version === 1 ? 10 : 500), { undo() {} });
-      await Promise.all([mail("a"), both]);
-      return version > 1 || fail();
-    },
-    { replay: "lenient" },
-  );
+  await using flow = await start(async (ctx, { did, io, version }) => {
+    const mail = (text: string) =>
+      ctx.step("mail", () => did(text), text === "b" ? {} : { undo() {} });
+    const both = ctx.step("slow", () => io(100)).then(() => Promise.all([..."bc"].map(mail)));
+    await ctx.step("reserve", () => io(version === 1 ? 10 : 500), { undo() {} });
+    await Promise.all([mail("a"), both]);
+    return version > 1 || fail();
+  });
   await flow.end();
-  expect(await flow.retry()).toMatchObject(refused(/mail#2 now follows/));
+  expect(await flow.retry()).toMatchObject(paused(/mail#2 now follows/));
   expect(flow.effects).toEqual(["a", "b", "c"]);
 });
 
@@ -543,7 +532,7 @@ test("repeated names: a rerun of a callback passes if the step that sent its tok
   expect(flow.effects).toEqual(["send a", "send b"]);
 });
 
-test("repeated names: a rerun of two waits that end in another order is refused", async () => {
+test("repeated names: a rerun of two waits that end in another order pauses", async () => {
   const stop = defineSignal<string>("stop");
   const run = async (ctx: TaskContext, { send }: Kit) => {
     await ctx.step("reserve", () => {}, { undo() {} });
@@ -551,7 +540,7 @@ test("repeated names: a rerun of two waits that end in another order is refused"
     await Promise.all([...branches, ctx.step("ask", () => {})]);
     fail();
   };
-  await using flow = await start(run, { replay: "lenient" });
+  await using flow = await start(run);
   const answer = async (...signals: (typeof go)[]) => {
     await flow.end();
     for (const signal of signals) await flow.handle.signal(signal, signal.name);
@@ -559,11 +548,11 @@ test("repeated names: a rerun of two waits that end in another order is refused"
   };
   await answer(go, stop);
   await flow.retry({ rerun: ["go", "stop"] });
-  expect(await answer(stop, go)).toMatchObject(refused(/another step/));
+  expect(await answer(stop, go)).toMatchObject(paused(/another step/));
 });
 
 test.each(["before", "inside"])(
-  "repeated names: without strict replay, a step that a deploy adds %s the loop shifts nothing",
+  "repeated names: an accepted step that a deploy adds %s the loop shifts nothing",
   async (where) => {
     const run = async (ctx: TaskContext, { did, version }: Kit) => {
       const booked = [];
@@ -575,9 +564,14 @@ test.each(["before", "inside"])(
       }
       return booked;
     };
-    await using flow = await start(run, { replay: "lenient" });
+    await using flow = await start(run);
     await flow.world.clock.advance("15s");
     flow.kit.version = 2;
+    // Each added use that comes before a recorded step is a divergence of its own.
+    for (let left = where === "before" ? 1 : 2; left > 0; left -= 1) {
+      expect(await flow.end()).toMatchObject({ paused: true });
+      await flow.retry({ acceptCode: true });
+    }
     expect(await flow.end()).toMatchObject({ result: [..."abc"] });
     expect(flow.effects).toEqual([..."abc"]);
   },
@@ -627,7 +621,7 @@ test("repeated names: after a retry that skips a catch, a retry from that step f
   expect(flow.effects).toEqual(["pay a", ...mails]);
 });
 
-test("repeated names: a deploy that removes an earlier use is refused", async () => {
+test("repeated names: a deploy that removes an earlier use pauses", async () => {
   const run = async (ctx: TaskContext, { version }: Kit) => {
     if (version === 1) await ctx.step("notify", () => "received");
     await ctx.sleep("pause", "10s");
@@ -636,8 +630,8 @@ test("repeated names: a deploy that removes an earlier use is refused", async ()
     await ctx.sleep("long", "30s");
     return notice;
   };
-  await using flow = await start(run, { replay: "lenient" });
+  await using flow = await start(run);
   await flow.world.clock.advance("15s");
   flow.kit.version = 2;
-  expect(await flow.end()).toMatchObject(refused(/notify now follows another step/));
+  expect(await flow.end()).toMatchObject(paused(/notify now follows another step/));
 });

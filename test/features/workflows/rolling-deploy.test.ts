@@ -9,7 +9,6 @@ import { createWorld, type World } from "../../support/world.ts";
 const orderWith = (step: string) =>
   defineTask({
     name: "order",
-    replay: "strict",
     async run(_: undefined, ctx) {
       await ctx.step(step, () => {});
       await ctx.sleep("packing", "10s");

@@ -20,43 +20,40 @@ const delaying = (part: string, delay: () => unknown) => (store: Store) => {
   return store;
 };
 
-test.each(["strict", "lenient"] as const)(
-  "slow reads: a map's results hide no ctx.since from old %s code",
-  async (replay) => {
-    await using world = createWorld();
-    using pauses = noteEvents("etask:task:paused");
-    const charges: string[] = [];
-    let [isNew, readMs] = [true, 10];
-    const price = defineTask({ name: "price", run: (n: number) => n });
-    const order = defineTask({
-      name: "order",
-      async run(_: undefined, ctx) {
-        await (await ctx.map(price, [1, 2])).toArray();
-        const bank = isNew && ctx.since("bank") ? "new" : "old";
-        await ctx.step(bank, () => charges.push(bank));
-        await ctx.waitFor(go);
-      },
-    });
-    const decorate = delaying("/price.", () => world.clock.sleep(readMs));
-    const app = await world.app([order, price], { replay, decorate });
-    await world.drive(app.createWorker({ awake: 0 }).start());
-    const handle = await world.drive(order.delay(undefined, { id: "o" }));
-    await world.clock.advance("5s");
-    // Workers of 0.7.0 know by `after` that the step may come late.
-    const { entries } = await world.store.range(prefixRange("step/o#new"));
-    expect(entries.map(({ value }) => decodeStep(value))).toMatchObject([
-      { after: expect.any(Number) },
-    ]);
-    readMs = 70_000;
-    expect(await world.drive(app.tasks.replay())).toMatchObject({ affected: 0, unchecked: [] });
-    isNew = false;
-    await world.drive(handle.signal(go, "now"));
-    await world.until(() => pauses.seen.length + charges.length > 1);
-    isNew = true;
-    expect(await world.drive(handle.settle())).toEqual({ state: "succeeded" });
-    expect([charges, pauses.seen.length]).toEqual([["new"], 1]);
-  },
-);
+test("slow reads: a map's results hide no ctx.since from old code", async () => {
+  await using world = createWorld();
+  using pauses = noteEvents("etask:task:paused");
+  const charges: string[] = [];
+  let [isNew, readMs] = [true, 10];
+  const price = defineTask({ name: "price", run: (n: number) => n });
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx) {
+      await (await ctx.map(price, [1, 2])).toArray();
+      const bank = isNew && ctx.since("bank") ? "new" : "old";
+      await ctx.step(bank, () => charges.push(bank));
+      await ctx.waitFor(go);
+    },
+  });
+  const decorate = delaying("/price.", () => world.clock.sleep(readMs));
+  const app = await world.app([order, price], { decorate });
+  await world.drive(app.createWorker({ awake: 0 }).start());
+  const handle = await world.drive(order.delay(undefined, { id: "o" }));
+  await world.clock.advance("5s");
+  // Workers of 0.7.0 know by `after` that the step may come late.
+  const { entries } = await world.store.range(prefixRange("step/o#new"));
+  expect(entries.map(({ value }) => decodeStep(value))).toMatchObject([
+    { after: expect.any(Number) },
+  ]);
+  readMs = 70_000;
+  expect(await world.drive(app.tasks.replay())).toMatchObject({ affected: 0, unchecked: [] });
+  isNew = false;
+  await world.drive(handle.signal(go, "now"));
+  await world.until(() => pauses.seen.length + charges.length > 1);
+  isNew = true;
+  expect(await world.drive(handle.settle())).toEqual({ state: "succeeded" });
+  expect([charges, pauses.seen.length]).toEqual([["new"], 1]);
+});
 
 test("slow reads: an attempt that has lost its task lets no function overtake a signal", async () => {
   await using world = createWorld();

@@ -178,8 +178,7 @@ export async function check(
 ): Promise<Verdict> {
   const { program, setting } = await caseOf(seed, mode);
   const title = `seed ${seed}, mode ${mode}`;
-  const lenient = seed % 4 === 0 && { isLenient: true };
-  if (setting) return checkProgram(title, program, { ...setting, ...lenient, ...more });
+  if (setting) return checkProgram(title, program, { ...setting, ...more });
   return { kind: "unfit", report: () => `${title}\n${textOf(program)}\nIt cannot be retried.` };
 }
 

@@ -10,7 +10,6 @@ const charge = defineTask({ name: "charge", run: (id: number) => console.log(`ch
 
 const order = defineTask({
   name: "order",
-  replay: "strict",
   async run(id: number, ctx) {
     const effect = (name: string) => () => console.log(`${name} ${id}`);
     // Each version has replaced the step that charges.

@@ -45,7 +45,7 @@ test("deploys: a step that is renamed and moved may leave an undo to each versio
     [charge, nap, ship],
     [nap, slowPay, ship],
   ] as const;
-  const types = ["a", "b", "c"].map((name) => ({ name, isStrict: true, versions, changes: 2 }));
+  const types = ["a", "b", "c"].map((name) => ({ name, versions, changes: 2 }));
   let left = 0;
   for (const seed of SEEDS) {
     const { findings, played } = await runDeploys(seed, { types });
@@ -58,7 +58,6 @@ test("deploys: a step that is renamed and moved may leave an undo to each versio
 interface KnownBug {
   readonly name: string;
   readonly caughtBy: string;
-  readonly isStrict: boolean;
   /** The old code. Default `ORDER`. */
   readonly old?: Block;
   readonly code: Block;
@@ -71,16 +70,14 @@ test.each<KnownBug>([
   {
     name: "a removed step pauses a workflow that is past it",
     caughtBy: "D1",
-    isStrict: true,
     code: [night, ship],
     file: `${ENGINE}/divergence-path.ts`,
     find: "follows(work, this.#position) ? [this.#position] : []",
     replace: "[this.#position]",
   },
   {
-    name: "an early return ends a strict workflow",
+    name: "an early return ends a workflow",
     caughtBy: "D2",
-    isStrict: true,
     code: [{ is: "return" }],
     file: `${ENGINE}/divergence.ts`,
     find: "if (returnedAt) yield",
@@ -89,26 +86,23 @@ test.each<KnownBug>([
   {
     name: "old code ignores a ctx.since",
     caughtBy: "D3",
-    isStrict: false,
     code: [{ is: "since", name: "bank", fresh: [pay], old: [charge] }, night, ship],
     file: `${ENGINE}/divergence.ts`,
-    find: "(isStrict || missingSince(workflow, skip) !== undefined)",
-    replace: "isStrict",
+    find: "if (skip) return describeSkip(workflow, skip);",
+    replace: "if (skip && !missingSince(workflow, skip)) return describeSkip(workflow, skip);",
   },
   {
     name: "an early return skips a wait",
     caughtBy: "D2",
-    isStrict: true,
     old: [approval, night, ship],
     code: [{ is: "return" }],
     file: `${ENGINE}/divergence-records.ts`,
-    find: "this.countsWaits ? this.all() : this.work()",
-    replace: "this.work()",
+    find: "return this.all().filter((step) => !step.mayBeLate",
+    replace: "return this.work().filter((step) => !step.mayBeLate",
   },
   {
     name: "reading a map's results hides a ctx.since",
     caughtBy: "D3",
-    isStrict: false,
     old: [prices, ...ORDER],
     code: [prices, { is: "since", name: "bank", fresh: [pay], old: [charge] }, night, ship],
     file: `${ENGINE}/own-reads.ts`,
@@ -118,7 +112,6 @@ test.each<KnownBug>([
   {
     name: "a replay ignores an acceptance",
     caughtBy: "D7",
-    isStrict: true,
     code: [pay, night, ship],
     file: `${ENGINE}/divergence-accepted.ts`,
     find: 'if (left !== "skipped") return false;',
@@ -127,7 +120,6 @@ test.each<KnownBug>([
   {
     name: "an acceptance covers a second change",
     caughtBy: "D7",
-    isStrict: true,
     old: [step("load"), ...ORDER],
     code: [step("fetch"), step("bill"), night, ship],
     file: `${ENGINE}/divergence-path.ts`,
@@ -137,27 +129,17 @@ test.each<KnownBug>([
   {
     name: "an added step hides an undo",
     caughtBy: "D5",
-    isStrict: true,
     code: [step("audit"), ...ORDER],
     file: `${ENGINE}/divergence.ts`,
     find: "if (work) return describeSkip(workflow, { ...startOf(newStep), work });",
     replace: "",
   },
-  {
-    name: "a renamed step gets no warning",
-    caughtBy: "D6",
-    isStrict: false,
-    code: [pay, night, ship],
-    file: `${ENGINE}/divergence-report.ts`,
-    find: "if (!skipping) return undefined;",
-    replace: "return undefined;",
-  },
 ])(
   "deploys: the simulation finds that $name",
-  async ({ name, caughtBy, isStrict, old = ORDER, code, ...edit }) => {
+  async ({ name, caughtBy, old = ORDER, code, ...edit }) => {
     const built = await builtWith({ name, edits: [edit] }, "sim/deploys/run-deploys.ts");
     const versions = [old, code] as const;
-    const types = ["a", "b", "c"].map((type) => ({ name: type, isStrict, versions, changes: 1 }));
+    const types = ["a", "b", "c"].map((type) => ({ name: type, versions, changes: 1 }));
     for (const seed of SEEDS) {
       const [found] = (await (built.runDeploys as typeof runDeploys)(seed, { types })).findings;
       if (!found) continue;
