@@ -1,5 +1,6 @@
 /** Workflows under way whose code is changed by a deploy. */
 import { expect, test } from "vitest";
+import type { App } from "../../../src/app/app.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -36,7 +37,7 @@ const CHANGES = Object.keys(KINDS).flatMap((was) =>
     .map((is) => [was, is] as const),
 );
 
-test.each(CHANGES)("changed code: a step that was %s and is %s is an error", async (was, is) => {
+test.each(CHANGES)("changed code: a step that was %s and is %s pauses", async (was, is) => {
   await using world = createWorld();
   const then = (run: Run | undefined) => async (ctx: TaskContext) => {
     const result = await run?.(ctx);
@@ -51,20 +52,17 @@ test.each(CHANGES)("changed code: a step that was %s and is %s is an error", asy
   });
   await before.stop();
   const after = await deploy(world, then(KINDS[is]));
-  const handle = after.app.tasks.handle(id);
-  expect(await world.drive(handle.settle())).toMatchObject({
-    state: "failed",
+  await world.clock.advance("25m");
+  expect(await after.app.tasks.get(id)).toMatchObject({
+    paused: true,
     error: {
-      code: "STEP_MISUSED",
-      message: expect.stringMatching(
-        new RegExp(`step x was recorded as ${was} but is now ${is}\\.`),
-      ),
+      code: "REPLAY_DIVERGED",
+      message: expect.stringContaining(`was recorded as ${was} but is now ${is}.`),
     },
   });
   await after.stop();
   // Once the code is right, the task goes on.
   const right = await deploy(world, then(KINDS[was]));
-  await world.drive(right.app.tasks.retry(id));
   const end = await world.drive(right.app.tasks.handle(id).settle());
   expect(end).toMatchObject({ state: "succeeded" });
 });
@@ -128,7 +126,18 @@ const VERSIONS: readonly (readonly [what: string, v1: Run, v2: Run, passed: obje
   ],
 ];
 
-test.each(VERSIONS)("changed code: %s", async (_what, v1, v2, passed) => {
+/** Accepts the present code whenever it pauses a task, and counts how often, until that ends. */
+async function acceptToEnd(world: World, app: App, id: string): Promise<number> {
+  for (let count = 0; ; count += 1) {
+    const stateOf = () => app.tasks.get(id);
+    await world.until(() => stateOf().then((task) => Boolean(task?.paused || task?.finishedAt)));
+    if (!(await stateOf())?.paused) return count;
+    await world.drive(app.tasks.retry(id, { acceptCode: true }));
+    await world.clock.advance("10s");
+  }
+}
+
+test.each(VERSIONS)("changed code: %s", async (what, v1, v2, passed) => {
   await using world = createWorld();
   using events = noteEvents("etask:task:step-passed-by");
   const then = (first: Run) => async (ctx: TaskContext) => {
@@ -146,6 +155,8 @@ test.each(VERSIONS)("changed code: %s", async (_what, v1, v2, passed) => {
   });
   await before.stop();
   const { app } = await deploy(world, then(v2));
+  const added = what === "one is added" ? 1 : 0;
+  expect(await acceptToEnd(world, app, id)).toBe(Object.keys(passed).length + added);
   const end = await world.drive(app.tasks.handle(id).settle());
   expect(end).toEqual({ state: "succeeded", result: "evening" });
   const told = events.seen.map(({ step, instead }) => [step, instead]);
@@ -189,47 +200,41 @@ test("changed code: nobody is alarmed when a retry needs no refund any more", as
   expect(events.seen).toEqual([]);
 });
 
-test("changed code: who names steps by chance is stopped, and says why", async () => {
+test("changed code: who names steps by chance is paused, and told why", async () => {
   await using world = createWorld();
   let charged = 0;
-  let isRight = false;
-  const { app, order } = await deploy(world, async (ctx) => {
-    const now = isRight ? "once" : Math.floor(world.random.next() * 1e9);
-    await ctx.step(`charge at ${now}`, () => {
+  const { order } = await deploy(world, async (ctx) => {
+    await ctx.step(`charge at ${Math.floor(world.random.next() * 1e9)}`, () => {
       charged += 1;
     });
-    await run(ctx, `mail-${now}`);
-    for (const pause of ["a", "b", "c", "d", "e", "f", "g"]) await ctx.sleep(pause, "10m");
-    return "over";
+    for (const pause of ["a", "b", "c"]) await ctx.sleep(pause, "10m");
   });
   const handle = await order.delay({});
-  expect(await world.drive(handle.settle())).toMatchObject({
-    state: "failed",
-    error: {
-      code: "STEP_MISUSED",
-      message: expect.stringMatching(/charge at \d+.*must be deterministic/),
-    },
-  });
-  expect(charged).toBeLessThan(8);
-  isRight = true;
-  await world.drive(app.tasks.retry(handle.id));
-  expect(await world.drive(handle.settle())).toEqual({ state: "succeeded", result: "over" });
+  await world.clock.advance("1h");
+  const message = expect.stringMatching(/charge at \d+.*If the code is unchanged/);
+  expect(await handle.state()).toMatchObject({ paused: true, error: { message } });
+  expect(charged).toBe(1);
 });
 
 test("changed code: steps count that are not asked for any more", async () => {
   await using world = createWorld();
   let charged = 0;
-  const { order } = await deploy(world, async (ctx) => {
-    for (let n = 0; n < 400; n += 1) {
-      await ctx.step(`charge ${ctx.attempt} ${n}`, () => {
+  const charge = async (ctx: TaskContext, round: string) => {
+    for (let n = 0; n < 600; n += 1) {
+      await ctx.step(`${round} ${n}`, () => {
         charged += 1;
       });
     }
-    throw new Error("not yet");
+  };
+  const { order } = await deploy(world, async (ctx) => {
+    if (charged === 0) await charge(ctx, "removed");
+    await ctx.sleep("night", "20m");
+    await charge(ctx, "added");
   });
-  const handle = await order.delay({}, { retry: { attempts: 5, backoff: "immediate" } });
+  const handle = await order.delay({});
   expect(await world.drive(handle.settle())).toMatchObject({
     error: { code: "STEP_MISUSED", message: expect.stringContaining("1000") },
   });
-  expect(charged).toBe(1_000);
+  // The sleep is a step too.
+  expect(charged).toBe(999);
 });

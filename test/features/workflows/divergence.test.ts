@@ -209,12 +209,13 @@ test("divergence: old code on the path of a ctx.since pauses", async () => {
 });
 
 test("divergence: new code follows old code that has passed an unused marker", async () => {
+  const delay: Code = ({ ctx }) => ctx.sleep("delay", "15s");
   const pay: Code = (kit) =>
-    inOrder(...(kit.ctx.since("bank") ? ["wait", "pay"] : ["charge"]))(kit);
+    inOrder(...(kit.ctx.since("bank") ? [delay, "pay"] : ["charge"]))(kit);
   const night: Code = ({ ctx }) => ctx.sleep("night", "1m");
   await using order = await deployed(beside(pay, night));
   order.deploy(beside(inOrder("charge"), night));
-  await order.wake();
+  await order.world.clock.advance("10s");
   order.deploy(beside(pay, night));
   await order.world.clock.advance("1m");
   expect(await order.app.tasks.get(order.handle.id)).toMatchObject(SUCCEEDED);

@@ -166,10 +166,9 @@ test("formerly: a failure that the handler has responded to stays its outcome", 
         () => kit.step("apologize"),
       );
   await using order = await deployed(inOrder("charge", "wait"));
-  order.deploy(inOrder(pay({}), rest));
+  order.deploy(inOrder("wait", pay({}), rest));
   await order.wake();
-  await order.accept();
-  order.deploy(inOrder(pay({ formerly: ["charge"] }), rest));
+  order.deploy(inOrder("wait", pay({ formerly: ["charge"] }), rest));
   expect([await order.end(), order.done]).toEqual([SUCCEEDED, ["charge", "apologize"]]);
 });
 
@@ -279,9 +278,10 @@ test("formerly: rerun repeats a stale step, and keeps the later ones without a p
 
 test.each(["charge", "pay"])("formerly: a retry from %s ignores the other name", async (from) => {
   await using order = await chargedTwice("step");
-  const code = inOrder(named("step", "pay", "charge"), ({ ctx }) => ctx.sleep("nap", "1m"));
-  order.deploy(code);
+  const pay = named("step", "pay", "charge");
+  order.deploy(inOrder(pay, "wait", rest));
   await order.end();
+  order.deploy(inOrder(pay, ({ ctx }) => ctx.sleep("nap", "1m")));
   expect([await retry(order, { from }), order.done]).toEqual([SUCCEEDED, ["pay"]]);
 });
 
@@ -377,8 +377,8 @@ test.each<[unknown, string]>([
       run: (_: undefined, ctx) => request({ ctx } as never),
     });
     await expect(runHandler(task, undefined)).rejects.toMatchObject({
-      code: "INVALID_OPTIONS",
-      message: `Step pay: formerly ${text}.`,
+      code: "STEP_MISUSED",
+      message: `Correct this call in the workflow order: Step pay: formerly ${text}.`,
     });
   }
 });
