@@ -93,11 +93,15 @@ test("put off: errors and returned directives count as ever", async () => {
   expect(mistakes.seen).toEqual([]);
 });
 
+/** A call of the task's own would fail it before its result is checked. */
+const waitOfAnother = () => runHandler(format, 1);
+
 test.each([false, true])(
   "put off: a result with the wait is refused (step: %s)",
   async (inStep) => {
-    const nest = async (ctx: TaskContext) => ({ all: [{ ...Object(await format.run(1, ctx)) }] });
-    const task = taskOf((ctx) => (inStep ? ctx.step("a", () => nest(ctx)) : nest(ctx)));
+    const wait = await waitOfAnother();
+    const nest = () => ({ all: [{ ...Object(wait) }] });
+    const task = taskOf((ctx) => (inStep ? ctx.step("a", nest) : nest()));
     await using t = await testApp({ tasks: [task], logger: false });
     await expect(t.run(task, 1)).rejects.toThrow(/result\.all\[0\] .*the wait.*ctx\.run.*ifAbsent/);
   },
@@ -129,7 +133,8 @@ test.each(COPIES)("put off: a wrapper that keeps a copy of the wait waits (%#)",
 });
 
 test.each(COPIES)("put off: a result with a copy of the wait is refused (%#)", async (copy) => {
-  const task = taskOf(async (ctx) => ({ report: copy(await format.run(1, ctx)) }));
+  const wait = await waitOfAnother();
+  const task = taskOf(() => ({ report: copy(wait) }));
   await using t = await testApp({ tasks: [task], logger: false });
   await expect(t.run(task, 1)).rejects.toThrow(/result\.report .*the wait/);
 });
