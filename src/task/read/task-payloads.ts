@@ -62,7 +62,9 @@ export function stepResultOf(
   let lost: LostGetters | undefined;
   const check: InstanceCheck = (instance, rules, at) => {
     lost ??= new LostGetters();
-    if (!lost.add(instance, at)) checkGetters(instance, rules);
+    lost.add(instance, at);
+    // The handler may pass the result on, where nothing stops a reader.
+    checkGetters(instance, rules);
   };
   try {
     const result = copyResult(returned, { what: "result", of, task, bytesMax }, check);

@@ -21,14 +21,12 @@ export class LostGetters {
   readonly #names: string[][] = [];
   readonly #classes: number[] = [];
 
-  /** Adds a class by one of its instances, and the numbers of all. Returns false if it is full. */
-  add(instance: object, at: readonly number[]): boolean {
+  /** Adds a class by one of its instances, and the numbers of all. */
+  add(instance: object, at: readonly number[]): void {
     const names = lostGettersOf(instance);
-    if (names.length === 0) return true;
-    if (this.#names.length + 1 === RADIX) return false;
+    if (names.length === 0 || this.#names.length + 1 === RADIX) return;
     const digit = this.#names.push(names);
     for (const index of at) if (index < OBJECTS_MAX) this.#classes[index] = digit;
-    return at.every((index) => index < OBJECTS_MAX);
   }
 
   get list(): LostGetterList | undefined {

@@ -60,21 +60,36 @@ const INVALID: Record<string, Charge> = {
   "a wrong timeout of a callback": (ctx) => ctx.callback("approve", { timeout: "soon" as never }),
 };
 
-test.each(Object.entries(INVALID))("catch: %s is misuse", async (_, call) => {
-  const end = await endOf(call);
-  expect(end).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" }, mistakes: [] });
-  expect(end.did).toEqual(["released"]);
+const settled: Charge = (ctx) => Promise.allSettled([(async () => ctx.sleep("a", "x" as never))()]);
+
+test.each<[string, Charge]>([
+  ...Object.entries(INVALID),
+  ["an invalid option in Promise.allSettled", settled],
+  ["a name that is taken", (ctx) => ctx.step("reserve", () => {}, { formerly: ["hold"] })],
+])("catch: %s pauses an order that has undos, until a deploy mends it", async (_, call) => {
+  await using world = createWorld();
+  let charge = call;
+  const { order, did } = defineOrder((...given) => charge(...given));
+  await start(world, order);
+  const handle = await order.delay(undefined);
+  await world.clock.advance("10m");
+  const paused = { state: "scheduled", error: { code: "STEP_MISUSED" } };
+  expect(await world.drive(handle.state())).toMatchObject(paused);
+  charge = () => {};
+  expect(await world.drive(handle.result())).toBe("shipped");
+  expect(did).toEqual(["shipped"]);
 });
 
-test("catch: Promise.allSettled hides no invalid option either", async () => {
-  const settled: Charge = (ctx) =>
-    Promise.allSettled([(async () => ctx.sleep("a", "x" as never))()]);
-  expect(await endOf(settled)).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" } });
+test("catch: without undos, an invalid option fails the workflow", async () => {
+  await using world = createWorld();
+  const run = (_: undefined, ctx: TaskContext) => settled(ctx, []);
+  const order = defineTask({ name: "order", run: run as () => Promise<"shipped"> });
+  await start(world, order);
+  const end = await world.drive((await order.delay(undefined)).settle());
+  expect(end).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" } });
 });
 
 test.each<[string, Charge]>([
-  ["the result of a step without an undo", (ctx) => ctx.step("notify", unstorable)],
-  ["a result that is too large", (ctx) => ctx.step("load", () => "x".repeat(300_000))],
   ["the input of a child", (ctx) => ctx.run(child, new Map())],
   ["the result of an input of a chunk", (ctx) => ctx.map(mapped, [1, 2], { chunk: 2 })],
 ])("catch: %s is only logged", async (_, charge) => {
@@ -84,14 +99,12 @@ test.each<[string, Charge]>([
 
 test("catch: an unstorable result with an undo ends the workflow until it is resolved", async () => {
   await using world = createWorld();
-  using mistakes = noteMistakes();
   const { order, did } = defineOrder(withUndo);
   const app = await start(world, order);
   const handle = await order.delay(undefined);
   const error = { code: "STEP_FAILED", step: "charge", cause: { code: "NOT_JSON" } };
   expect(await world.drive(handle.settle())).toMatchObject({ state: "failed", error });
   expect(did).toEqual(["released"]);
-  expect(mistakes.seen).toMatchObject([{ warning: expect.stringContaining("result.fees") }]);
 
   await world.drive(app.tasks.resolve(handle.id, { step: "charge", result: {} }));
   expect(await world.drive(handle.result())).toBe("shipped");

@@ -39,7 +39,7 @@ test.each([
   await expect(runHandler(task, 1)).rejects.toThrow(ADVICE);
 });
 
-test("put off: no new step runs, even after a catch, and undos still run", async () => {
+test("put off: no new step runs, even after a catch, and nothing is undone", async () => {
   const done: string[] = [];
   const task = taskOf(async (ctx) => {
     await ctx.step("reserve", () => 1, { undo: () => done.push("undo") });
@@ -50,7 +50,7 @@ test("put off: no new step runs, even after a catch, and undos still run", async
   });
   await using t = await testApp({ tasks: [task], logger: false });
   await expect(t.run(task, 1)).rejects.toThrow(ADVICE);
-  expect(done).toEqual(["undo"]);
+  expect(done).toEqual([]);
 });
 
 test("put off: only its step, or its input of a chunk, fails", async () => {

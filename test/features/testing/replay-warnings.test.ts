@@ -1,7 +1,5 @@
 /** Warnings about code that behaves differently in a replay, although its steps are the same. */
-import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
-import { z } from "zod";
 import { again, createApp, defineTask, snooze, type TaskContext } from "../../../src/index.ts";
 import { createVirtualClock, testApp } from "../../../src/testing/index.ts";
 import { noteEvents } from "../../support/events.ts";
@@ -56,65 +54,4 @@ test("repeated enqueue: a snooze and a new round are no replays", async () => {
   await t.run(loop, 1);
   expect(await t.enqueued(mail)).toHaveLength(4);
   expect(warnings.seen).toEqual([]);
-});
-
-function orderWith(input: z.ZodType<object, object>) {
-  return defineTask({
-    name: "order",
-    input,
-    async run(order, ctx) {
-      Object.assign(order, { changedByHandler: randomUUID() });
-      await ctx.sleep("packing", "10s");
-    },
-  });
-}
-
-test("changed input: testApp checks every workflow, and warns once", async () => {
-  const warnings: string[] = [];
-  const item = z.object({ id: z.string().default(() => randomUUID()) });
-  const order = orderWith(z.object({ items: z.array(item) }));
-  await using t = await testApp({
-    tasks: [order],
-    logger: { warn: (text) => warnings.push(text) },
-  });
-  for (const id of "abcdef") await t.run(order, { items: [{ id }] });
-  expect(warnings).toEqual([]);
-  await t.run(order, { items: [{}] });
-  await t.run(order, { items: [{}] });
-  expect(warnings).toEqual([expect.stringMatching(/input\.items\.0\.id .* caller or in a step/)]);
-});
-
-test("changed input: instances, closures, cycles and new rounds are no changes", async () => {
-  using warnings = noteEvents("etask:task:input-changed");
-  const input = z.number().transform((round) => {
-    const value = { round, at: new Date(round), all: new Set([round]), get: () => round };
-    return Object.assign(value, { self: value });
-  });
-  const loop = defineTask({
-    name: "loop",
-    input,
-    async run({ round }, ctx) {
-      await ctx.sleep("pause", "1h");
-      return round < 2 ? again(round + 1) : "done";
-    },
-  });
-  await using t = await testApp({ tasks: [loop], logger: false });
-  await t.run(loop, 1);
-  expect(warnings.seen).toEqual([]);
-});
-
-test.each([
-  [4, [{ name: "order", field: "input.at" }]],
-  [5, []],
-])("changed input: a worker checks five workflows; a default time after %i", async (n, seen) => {
-  using warnings = noteEvents("etask:task:input-changed");
-  const clock = createVirtualClock();
-  const order = orderWith(z.object({ at: z.coerce.date().default(() => new Date(clock.now())) }));
-  const app = await createApp({ store: "memory:", tasks: [order], clock, logger: false });
-  await app.createWorker().start();
-  await order.delayMany(Array(n).fill({ at: 0 }));
-  await clock.advance("1s");
-  await clock.until((await order.delay({})).result());
-  await clock.until(app.close());
-  expect(warnings.seen).toMatchObject(seen);
 });

@@ -77,3 +77,11 @@ test("restart: a replay does not inherit the branch that has lost a race", async
   await using t = await testApp({ tasks: [order], logger: false });
   expect(await t.until((await order.delay(undefined)).result())).toBe("delivered");
 });
+
+test("testApp serves every queue, also after a restart", async () => {
+  const mail = defineTask({ name: "mail", queue: "mail", run: () => "sent" });
+  await using t = await testApp({ tasks: [mail], worker: { concurrency: 2 } });
+  expect(await t.run(mail, undefined)).toBe("sent");
+  await t.restart();
+  expect(await t.run(mail, undefined)).toBe("sent");
+});

@@ -8,22 +8,20 @@ import { signalRange } from "../../../src/task/keys/keyspace.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
+type Pay = (name: string, ms?: number, result?: ReturnType<typeof snooze>) => Promise<string>;
+
 /** Starts a workflow. `pay` is a function step that ignores its signal. */
-async function play(
-  world: World,
-  run: (ctx: TaskContext, pay: (name: string, ms?: number) => Promise<string>) => unknown,
-  depth = 0,
-) {
+async function play(world: World, run: (ctx: TaskContext, pay: Pay) => unknown, depth = 0) {
   const paid: string[] = [];
   const flow = defineTask({
     name: "flow",
     run: (above: number, ctx): unknown => {
       if (above > 0) return ctx.run(flow as never, (above - 1) as never);
-      return run(ctx, (name, ms = 1_000) =>
+      return run(ctx, (name, ms = 1_000, result = undefined) =>
         ctx.step(name, async () => {
           paid.push(name);
           await world.clock.sleep(ms);
-          return name;
+          return result ?? name;
         }),
       );
     },
@@ -200,7 +198,8 @@ test.each([
   const { handle, paid, end } = await play(world, async (ctx, pay) => {
     const isReplay = ++calls > 1;
     const timer = world.clock.sleep(ioMs).then(() => ctx.sleep("timer", 100));
-    const payment = pay("a", isReplay ? 1_000 : 60_000);
+    // The snooze records the step, so that the replay starts it without waiting for the timer.
+    const payment = isReplay ? pay("a") : pay("a", 0, snooze(ioMs + 150));
     const winner = await Promise.race([timer.then(() => "timer"), payment]);
     winners.push(winner);
     if (winner === "timer") await ctx.step("remind", () => {});

@@ -8,6 +8,7 @@ import {
   type UndoContext,
 } from "../../../src/index.ts";
 import { readRaces } from "../../../src/task/steps/step-record.ts";
+import { dropSessions } from "../../support/sessions.ts";
 import { createWorld } from "../../support/world.ts";
 
 export const packed = defineSignal("packed");
@@ -83,6 +84,8 @@ export async function deployed(first: Code) {
       await world.drive(handle.retry({ acceptCode: true }));
       await world.clock.advance("10s");
     },
+    /** The worker loses its attempts, as in a crash, and then goes on. */
+    crash: () => dropSessions(world, worker.id),
     why: async () => (await world.drive(app.tasks.why(handle.id))).reasons[0],
     races: async () => [...(await readRaces(world.store, handle.id)).steps.keys()],
     end: () => world.drive(handle.settle()),

@@ -164,15 +164,15 @@ test("divergence: after an acceptance, a workflow that fails gets a warning", as
   expect(events.seen).toMatchObject([{ step: "ship", instead: "refund" }]);
 });
 
-test("divergence: a change behind I/O only warns", async () => {
+test("divergence: a return behind I/O only warns", async () => {
   using pauses = noteEvents("etask:task:paused");
   using events = noteEvents("etask:task:step-passed-by");
   const io: Code = (kit) => kit.io(100);
   await using order = await deployed(inOrder(io, ORDER));
-  order.deploy(inOrder(io, "pay", "ship", "wait"));
+  order.deploy(inOrder(io, "charge"));
   await order.wake();
   expect(pauses.seen).toEqual([]);
-  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay" }]);
+  expect(events.seen).toMatchObject([{ step: "ship", instead: "return" }]);
 });
 
 const patient: Code = ({ ctx }) => ctx.waitFor(packed, { timeout: "1m" });
@@ -210,8 +210,7 @@ test("divergence: old code on the path of a ctx.since pauses", async () => {
 
 test("divergence: new code follows old code that has passed an unused marker", async () => {
   const delay: Code = ({ ctx }) => ctx.sleep("delay", "15s");
-  const pay: Code = (kit) =>
-    inOrder(...(kit.ctx.since("bank") ? [delay, "pay"] : ["charge"]))(kit);
+  const pay: Code = (kit) => inOrder(...(kit.ctx.since("bank") ? [delay, "pay"] : ["charge"]))(kit);
   const night: Code = ({ ctx }) => ctx.sleep("night", "1m");
   await using order = await deployed(beside(pay, night));
   order.deploy(beside(inOrder("charge"), night));

@@ -65,7 +65,7 @@ const MISUSES: readonly Misuse[] = [
     },
     /child.*as/,
   ],
-  ["a step without await", (ctx) => void ctx.run(child, 1), /await/],
+  ["a step without await", (ctx) => void ctx.sleep("nap", "1h"), /await/],
   ["a name that is none", (ctx) => ctx.step("", () => 1), /1 to 1000 characters/],
   ["a name that is too long", (ctx) => ctx.step("n".repeat(1_001), () => 1), /1000/],
   ["a function that is none", (ctx) => ctx.step("one", 1 as never), /function/],

@@ -11,6 +11,7 @@ import {
 } from "../../../src/index.ts";
 import { runHandler } from "../../../src/testing/index.ts";
 import { createWorld } from "../../support/world.ts";
+import { type Code, deployed, inOrder } from "./deployed.ts";
 
 const go = defineSignal<string>("go");
 
@@ -634,4 +635,21 @@ test("repeated names: a deploy that removes an earlier use pauses", async () => 
   await flow.world.clock.advance("15s");
   flow.kit.version = 2;
   expect(await flow.end()).toMatchObject(paused(/notify now follows another step/));
+});
+
+test("a removed use pauses the next one, which would take its record", async () => {
+  const mail =
+    (text: string, as = "work"): Code =>
+    ({ ctx, work }) =>
+      ctx.run(work, text, { as });
+  await using order = await deployed(inOrder(mail("welcome"), "charge", "wait", mail("receipt")));
+  order.deploy(inOrder("charge", "wait", mail("receipt")));
+  await order.wake();
+  expect(await order.why()).toMatchObject({
+    code: "replay-failed",
+    text: expect.stringContaining("has run at an earlier place"),
+  });
+  order.deploy(inOrder("charge", "wait", mail("receipt", "receipt")));
+  expect(await order.end()).toEqual({ state: "succeeded" });
+  expect(order.done).toEqual(["welcome", "charge", "receipt"]);
 });

@@ -1,5 +1,6 @@
 /** Steps that the handler requests without waiting for them. */
 import { expect, test } from "vitest";
+import { again, snooze } from "../../../src/index.ts";
 import { noteEvents } from "../../support/events.ts";
 import { type Code, deployed, inOrder } from "./deployed.ts";
 
@@ -27,13 +28,44 @@ test("unawaited: a step that has failed still fails the workflow", async () => {
 });
 
 test.each<[string, Code]>([
-  ["before", inOrder("mail")],
-  ["after", inOrder((kit) => kit.io(100), "mail")],
-])("unawaited: a step that a branch requests %s the end is reported", async (_, notify) => {
+  ["forEach with steps", async ({ step }) => ["a", "b"].forEach(async (it) => await step(it))],
+  ["forEach with children", async ({ child }) => ["a", "b"].forEach(async (it) => await child(it))],
+  ["a map without await", async ({ map }) => void map("a")],
+  ["a step with only a catch", async ({ step }) => void step("a").catch(() => {})],
+  ["again()", async ({ step }) => step("a").catch(() => {}) && again(undefined)],
+])("unawaited: %s pauses the workflow until a deploy awaits it", async (_, notify) => {
+  const paid =
+    (rest: Code): Code =>
+    async (kit) =>
+      kit.undoable("charge").then(() => rest(kit));
+  await using order = await deployed(paid(notify));
+  await order.world.clock.advance("1h");
+  const text = expect.stringMatching(
+    /paused, because its code misuses a step.*awaiting the step a/,
+  );
+  expect(await order.why()).toMatchObject({ code: "replay-failed", text });
+  order.deploy(paid(inOrder("a", "b")));
+  expect(await order.end()).toEqual({ state: "succeeded" });
+  expect(order.done).toEqual(["charge", "a", "b"]);
+});
+
+test("unawaited: a snooze may leave a step for the next call", async () => {
+  await using order = await deployed(async ({ ctx, step }) => {
+    const mailing = Promise.all([step("mail")]);
+    return ctx.snoozes === 0 ? snooze("1s") : void (await mailing);
+  });
+  expect(await order.end()).toEqual({ state: "succeeded" });
+  expect(order.done).toEqual(["mail"]);
+});
+
+test.each<[string, Code]>([
+  ["has begun", ({ ctx, slow }) => ctx.run(slow, undefined, { as: "mail" })],
+  ["is requested after the end", inOrder((kit) => kit.io(100), "mail")],
+])("unawaited: a step of another branch that %s is only reported", async (_, notify) => {
   using events = noteEvents("etask:task:step-dropped");
   await using order = await deployed(async (kit) => {
+    notify(kit).catch(() => {});
     await kit.step("ship");
-    void notify(kit);
   });
   expect(await order.end()).toEqual({ state: "succeeded" });
   expect(events.seen).toMatchObject([{ step: "mail" }]);

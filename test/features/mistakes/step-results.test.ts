@@ -1,0 +1,194 @@
+/** Rule 21: what JSON loses of a step's result stops the workflow only when it is read. */
+import { expect, test } from "vitest";
+import { defineTask, FinalError, type TaskContext } from "../../../src/index.ts";
+import { runHandler } from "../../../src/testing/index.ts";
+import { createWorld } from "../../support/world.ts";
+
+class User {
+  email = "anna@example.com";
+  blockedAt = "2029-01-01";
+  get isBlocked() {
+    return this.blockedAt !== null;
+  }
+}
+
+const loadUser = defineTask({ name: "load-user", run: () => new User() });
+const post = defineTask({ name: "post", run: () => new Response("ok") });
+const echo = defineTask({ name: "echo", run: (input: unknown) => input });
+
+type Code = (ctx: TaskContext, note: (what: string) => () => void) => Promise<unknown>;
+
+/** Runs the code for a paid order, and replays it after each wait. */
+async function paid(first: Code) {
+  const world = createWorld();
+  const did: string[] = [];
+  const note = (what: string) => () => void did.push(what);
+  let code = first;
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx) {
+      await ctx.step("reserve", () => {}, { undo: note("released") });
+      const result = await code(ctx, note);
+      await ctx.sleep("packing", "1h");
+      return result ?? "shipped";
+    },
+  });
+  const app = await world.app([order, loadUser, post, echo]);
+  await world.drive(app.createWorker({ awake: 0 }).start());
+  const handle = await world.drive(order.delay(undefined));
+  await world.clock.advance("10m");
+  return {
+    ...{ world, app, handle, did },
+    deploy(next: Code) {
+      code = next;
+    },
+    async outcome() {
+      await world.clock.advance("2h");
+      const { state, result, error } = (await world.drive(app.tasks.get(handle.id))) ?? {};
+      return { state, result, error, did };
+    },
+    [Symbol.asyncDispose]: world[Symbol.asyncDispose],
+  };
+}
+
+const PAUSED = { state: "scheduled", error: { code: "STEP_MISUSED" } };
+const SHIPPED = { state: "succeeded", result: "shipped" };
+
+const UNSTORABLE: [string, (ctx: TaskContext) => Promise<unknown>][] = [
+  ["a Response", (ctx) => ctx.step("card", () => new Response("ok"))],
+  ["a list with a Map", (ctx) => ctx.step("card", () => [new Map()])],
+  ["a text that is too large", (ctx) => ctx.step("card", () => "x".repeat(300_000))],
+  ["the Response of a child", (ctx) => ctx.run(post, undefined, { as: "card" })],
+];
+
+test.each(UNSTORABLE)("result: %s does no harm while it is unread", async (_, charge) => {
+  await using order = await paid(async (ctx, note) => {
+    await ctx.all([charge(ctx).catch(() => ctx.step("wallet", note("wallet")))]);
+  });
+  expect(await order.outcome()).toMatchObject({ ...SHIPPED, did: [] });
+});
+
+test.each(UNSTORABLE)("result: reading %s fails past a catch", async (_, charge) => {
+  await using order = await paid(async (ctx, note) => {
+    try {
+      return Object(await charge(ctx)).ok;
+    } catch {
+      await ctx.step("wallet", note("wallet"));
+    }
+  });
+  const error = { code: "STEP_FAILED", step: "card" };
+  expect(await order.outcome()).toMatchObject({ state: "failed", error, did: ["released"] });
+  const { world, app, handle } = order;
+  await world.drive(app.tasks.resolve(handle.id, { step: "card", result: { ok: "paid" } }));
+  expect(await order.outcome()).toMatchObject({ result: "paid", did: ["released"] });
+});
+
+test.each<[string, (result: never, ctx: TaskContext) => unknown]>([
+  ["spreading", (result: object) => ({ ...result })],
+  ["in", (result: object) => "ok" in result],
+  ["instanceof", (result: object) => result instanceof Response],
+  ["a template", (result) => `${result}`],
+  ["returning", (result) => [result]],
+  ["an input", (result, ctx) => ctx.run(echo, result).catch(() => {})],
+  ["a later step", (result: Response, ctx) => ctx.step("log", () => result.ok).catch(() => {})],
+])("result: %s reads it too", async (_, read) => {
+  await using order = await paid(async (ctx) =>
+    read((await ctx.step("card", () => new Response("ok"))) as never, ctx),
+  );
+  expect(await order.outcome()).toMatchObject({ state: "failed", did: ["released"] });
+});
+
+test("result: a list that could not be stored is still a list", async () => {
+  await using order = await paid(async (ctx) =>
+    Array.isArray(await ctx.step("rows", () => [new Map()])),
+  );
+  expect(await order.outcome()).toMatchObject({ result: true });
+});
+
+test("result: a deploy that adds the read pauses the workflow", async () => {
+  const card = (ctx: TaskContext) => ctx.step("card", () => new Response("ok"));
+  await using order = await paid(async (ctx) => void (await card(ctx)));
+  order.deploy(async (ctx) => Object(await card(ctx)).ok);
+  expect(await order.outcome()).toMatchObject({ ...PAUSED, did: [] });
+});
+
+const load = (ctx: TaskContext) => ctx.step("load", () => new User());
+
+test.each<[string, (ctx: TaskContext) => Promise<User>]>([
+  ["a step", load],
+  ["a child", (ctx) => ctx.run(loadUser, undefined)],
+  [
+    "an item among plain objects",
+    async (ctx) => {
+      const rows = () => ({ page: { size: 2 }, rows: [[{}], new User()] });
+      return (await ctx.step("list", rows)).rows[1] as User;
+    },
+  ],
+])("getter: reading one of %s pauses, until a deploy reads the field", async (_, get) => {
+  const payOut =
+    (isBlocked: (user: User) => boolean): Code =>
+    async (ctx, note) => {
+      const blocked = await get(ctx).then(isBlocked, () => false);
+      if (!blocked) await ctx.step("pay", note("paid"));
+    };
+  await using order = await paid(payOut((user) => user.isBlocked));
+  const outcome = await order.outcome();
+  expect(outcome).toMatchObject({ ...PAUSED, did: [] });
+  expect(outcome.error?.message).toMatch(/without its getter isBlocked\. Read its fields/);
+  order.deploy(payOut((user) => user.blockedAt !== null));
+  expect(await order.outcome()).toMatchObject({ ...SHIPPED, did: [] });
+});
+
+test("getter: a pause lets a running step end, and its end is no permission to go on", async () => {
+  await using order = await paid(async (ctx, note) => {
+    const slow = () => order.world.clock.sleep(5_000).then(note("packed"));
+    await ctx.sleep("start", "20m");
+    const payOut = async () => (await load(ctx)).isBlocked || ctx.step("pay", note("paid"));
+    await Promise.all([ctx.step("pack", slow), payOut()]);
+  });
+  expect(await order.outcome()).toMatchObject({ ...PAUSED, did: ["packed"] });
+});
+
+test("getter: a cancel ends a paused workflow, with its undos", async () => {
+  await using order = await paid(async (ctx) => (await load(ctx)).isBlocked);
+  await order.world.drive(order.handle.cancel());
+  expect(await order.outcome()).toMatchObject({ state: "cancelled", did: ["released"] });
+});
+
+test("getter: reading one inside a step fails the workflow past a catch", async () => {
+  await using order = await paid(async (ctx, note) => {
+    const user = await load(ctx);
+    await ctx.step("mail", () => user.isBlocked).catch(() => ctx.step("letter", note("letter")));
+  });
+  const error = { code: "STEP_MISUSED" };
+  expect(await order.outcome()).toMatchObject({ state: "failed", error, did: ["released"] });
+});
+
+test("getter: reading one in an undo fails that undo", async () => {
+  await using order = await paid(async (ctx, note) => {
+    await ctx.step("create", () => new User(), {
+      undo: (user) => user.isBlocked || note("gone")(),
+    });
+    throw new FinalError("No.");
+  });
+  const error = { code: "UNDO_FAILED", cause: { code: "STEP_MISUSED" } };
+  expect(await order.outcome()).toMatchObject({ error, did: ["released"] });
+});
+
+test.each<[string, (user: User, ctx: TaskContext) => unknown, unknown]>([
+  ["a field", (user) => user.email, "anna@example.com"],
+  ["a copy", (user) => Object.keys(structuredClone({ ...user })), ["email", "blockedAt"]],
+  ["an input", async (user, ctx) => Object(await ctx.run(echo, user)).email, "anna@example.com"],
+  ["a restored class", (user) => Object.assign(new User(), user).isBlocked, true],
+  ["a restored prototype", (user) => Object.setPrototypeOf(user, User.prototype).isBlocked, true],
+  ["an assigned value", (user) => Object.assign(user, { isBlocked: "no" }).isBlocked, "no"],
+])("getter: %s stays allowed", async (_, use, result) => {
+  await using order = await paid(async (ctx) => use(await load(ctx), ctx));
+  expect(await order.outcome()).toMatchObject({ state: "succeeded", result });
+});
+
+test("runHandler rejects where a worker would pause", async () => {
+  const run = async (_: undefined, ctx: TaskContext) => (await load(ctx)).isBlocked;
+  const refused = runHandler(defineTask({ name: "order", run }), undefined);
+  await expect(refused).rejects.toMatchObject({ code: "STEP_MISUSED" });
+});
