@@ -25,7 +25,6 @@ test("misuse advice: a step that has become a child is charged once", async () =
   await expect(t.until(task.result())).rejects.toThrow("for older workflows with ctx.since");
   const fixed = orderOf((ctx) => (ctx.since("child") ? ctx.run(charge) : inStep(ctx)));
   await t.restart({ tasks: [charge, fixed] });
-  await t.app.tasks.retry(task.id);
   await t.until(task.result());
   expect(charges).toBe(1);
 });

@@ -23,7 +23,6 @@ function flowOf(handler: Handler) {
 }
 
 const WRONG: Record<string, Handler> = {
-  "no longer requested the step pay": (ctx, call) => step(ctx, call > 1 ? "refund" : "pay"),
   "no longer requested the step wait": async (ctx, call) => call > 1 || ctx.sleep("wait", "1h"),
   "requested the new step extra": (ctx, call) =>
     Promise.all([ctx.sleep("wait", "1h"), call > 1 && step(ctx, "extra")]),
@@ -35,6 +34,21 @@ test.each(Object.entries(WRONG))("determinism: a test fails if a replay %s", asy
   const flow = flowOf(run);
   await using t = await testApp({ tasks: [flow, echo], logger: false });
   await expect(t.run(flow, undefined)).rejects.toThrow(`not deterministic: a replay ${text}.`);
+});
+
+const DIVERGING: Record<string, Handler> = {
+  '"refund" where the history has the step "pay"': (ctx, call) =>
+    step(ctx, call > 1 ? "refund" : "pay"),
+  '"try-2" where the history has the step "try-1"': async (ctx) => {
+    await step(ctx, `try-${ctx.attempt}`);
+    if (ctx.attempt === 1) throw new Error("once more");
+  },
+};
+
+test.each(Object.entries(DIVERGING))("determinism: a test fails at %s", async (text, run) => {
+  const flow = flowOf(run);
+  await using t = await testApp({ tasks: [flow], logger: false });
+  await expect(t.run(flow, undefined)).rejects.toThrow(text);
 });
 
 test("determinism: close throws what no other call has reported", async () => {
@@ -60,10 +74,6 @@ const CORRECT: Record<string, Handler> = {
     });
     await step(ctx, "after");
   },
-  "a step for each attempt": async (ctx) => {
-    await step(ctx, `try-${ctx.attempt}`);
-    if (ctx.attempt === 1) throw new Error("once more");
-  },
 };
 
 test.each(Object.entries(CORRECT))("determinism: a test passes with %s", async (_, run) => {
@@ -80,7 +90,7 @@ test.each([1, 3])("determinism: %i steps with random names do not run on and on"
     await step(ctx, "close");
   });
   await using t = await testApp({ tasks: [flow], logger: false });
-  await expect(t.run(flow, undefined)).rejects.toThrow("no longer requested the step charge 1.");
+  await expect(t.run(flow, undefined)).rejects.toThrow('the history has the step "charge 1".');
   await t.clock.advance("1s");
-  expect(calls).toBe(count + 1);
+  expect(calls).toBe(1);
 });

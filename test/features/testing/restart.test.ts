@@ -14,10 +14,10 @@ function orderOf(hasAudit: boolean, did: string[]) {
   });
 }
 
-test.each<[string, (t: TestApp) => Promise<void>, string[]]>([
-  ["a skipped day", (t) => t.skip("1d"), ["charge"]],
-  ["70 s that have passed", (t) => t.clock.advance("70s"), ["charge"]],
-  ["50 skipped seconds", (t) => t.skip("50s"), ["charge", "audit"]],
+test.each<[string, (t: TestApp) => Promise<void>, string | undefined]>([
+  ["a skipped day", (t) => t.skip("1d"), undefined],
+  ["70 s that have passed", (t) => t.clock.advance("70s"), undefined],
+  ["50 skipped seconds", (t) => t.skip("50s"), "REPLAY_DIVERGED"],
 ])("restart: only recent sleepers wake; after %s", async (_, wait, expected) => {
   const did: string[] = [];
   const order = orderOf(false, did);
@@ -26,8 +26,8 @@ test.each<[string, (t: TestApp) => Promise<void>, string[]]>([
   await t.skip();
   await wait(t);
   await t.restart({ tasks: [orderOf(true, did)] });
-  await t.skip("1h");
-  expect(did).toEqual(expected);
+  const error = await t.skip("1h").catch((thrown) => thrown);
+  expect([error?.code, did]).toEqual([expected, ["charge"]]);
 });
 
 test("restart: a step that hides a refund fails the test, and a rollback refunds", async () => {
