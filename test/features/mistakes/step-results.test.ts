@@ -26,6 +26,7 @@ async function paid(first: Code) {
   let code = first;
   const order = defineTask({
     name: "order",
+    retention: "1d",
     async run(_: undefined, ctx) {
       await ctx.step("reserve", () => {}, { undo: note("released") });
       const result = await code(ctx, note);

@@ -1,7 +1,7 @@
 /** Warnings about code that behaves differently in a replay, although its steps are the same. */
 import { expect, test } from "vitest";
-import { again, createApp, defineTask, snooze, type TaskContext } from "../../../src/index.ts";
-import { createVirtualClock, testApp } from "../../../src/testing/index.ts";
+import { again, defineTask, snooze, type TaskContext } from "../../../src/index.ts";
+import { testApp } from "../../../src/testing/index.ts";
 import { noteEvents } from "../../support/events.ts";
 
 const mail = defineTask({ name: "mail", run: (_: number) => {} });

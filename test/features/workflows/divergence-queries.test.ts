@@ -77,7 +77,7 @@ test.each([
 ])("query: only it costs a replay, and only after new work", async (first, expected) => {
   let calls = 0;
   const count: Code = async () => (calls += 1);
-  const nap = (name: string): Code => inOrder(({ ctx }) => ctx.sleep(name, "1h"));
+  const nap = (name: string): Code => inOrder(({ ctx }) => ctx.sleep(name, "10m"));
   await using order = await deployed(inOrder(count, first, "charge", nap("a"), nap("b")));
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(calls).toBe(expected);
@@ -87,7 +87,7 @@ test("query: one that has become slow ends its pause by itself", async () => {
   let ms = 5;
   const late: Code = (kit) => kit.io(ms).then(() => kit.step("mail"));
   const interrupted: Code = ({ ctx }) => ctx.step("pack", () => ms > 5 || new Promise(() => {}));
-  await using order = await deployed((kit) => Promise.all([late(kit), interrupted(kit)]));
+  await using order = await deployed(inOrder((kit) => Promise.all([late(kit), interrupted(kit)])));
   ms = 6_000;
   await order.crash();
   expect(await order.end()).toEqual(SUCCEEDED);

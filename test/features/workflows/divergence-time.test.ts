@@ -39,6 +39,7 @@ test("time: it ends a pause for ctx.since, which nobody can accept", async () =>
   await order.world.drive(order.app.tasks.edit(order.handle.id, { in: 0 }));
   await order.world.clock.advance("1m");
   expect((await order.why())?.text).toContain('ctx.since("audit")');
+  await order.world.clock.advance("30m");
   expect(await order.end()).toEqual({ state: "succeeded" });
 });
 

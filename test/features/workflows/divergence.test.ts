@@ -169,10 +169,12 @@ test("divergence: a return behind I/O only warns", async () => {
   using events = noteEvents("etask:task:step-passed-by");
   const io: Code = (kit) => kit.io(100);
   await using order = await deployed(inOrder(io, ORDER));
-  order.deploy(inOrder(io, "charge"));
+  order.deploy(inOrder(io));
   await order.wake();
   expect(pauses.seen).toEqual([]);
-  expect(events.seen).toMatchObject([{ step: "ship", instead: "return" }]);
+  expect(events.seen).toMatchObject(
+    ["charge", "ship"].map((step) => ({ step, instead: "return" })),
+  );
 });
 
 const patient: Code = ({ ctx }) => ctx.waitFor(packed, { timeout: "1m" });
