@@ -54,6 +54,29 @@ test.each<[string, (charge: Code) => Code]>([
   expect(await order.end()).toEqual(SUCCEEDED);
 });
 
+test.each<[string, Code]>([
+  ["a child that is the first step", (kit) => kit.child("charge")],
+  ["a map", (kit) => kit.map("charge")],
+  [
+    "a child that is still open",
+    ({ ctx, slow }) =>
+      ctx.all([ctx.run(slow, undefined, { as: "charge" }), ctx.sleep("tick", "30s")]),
+  ],
+  [
+    "a step whose try has timed out",
+    ({ ctx }) =>
+      ctx.step("charge", () => Promise.reject(new Error("Timed out.")), {
+        retry: { attempts: 2, delay: "20m" },
+      }),
+  ],
+])("query: a return for the work of %s pauses", async (_, charge) => {
+  let calls = 0;
+  // Only the first call finds the order unpaid.
+  await using order = await deployed(unless(() => ++calls > 1, inOrder(charge, "wait")));
+  await order.world.clock.advance("1h");
+  expect((await order.why())?.text).toMatch(/returns where .* "charge"/);
+});
+
 test("query: it does so after a crash too, although the workflow has slept before", async () => {
   const { charge, isPaid } = payment();
   const hang: Code = ({ ctx }) => ctx.step("pack", () => new Promise(() => {}));
@@ -76,7 +99,7 @@ test.each([
   [inOrder(), 3],
 ])("query: only it costs a replay, and only after new work", async (first, expected) => {
   let calls = 0;
-  const count: Code = async () => (calls += 1);
+  const count: Code = async () => ++calls;
   const nap = (name: string): Code => inOrder(({ ctx }) => ctx.sleep(name, "10m"));
   await using order = await deployed(inOrder(count, first, "charge", nap("a"), nap("b")));
   expect(await order.end()).toEqual(SUCCEEDED);

@@ -45,8 +45,8 @@ test("time: it ends a pause for ctx.since, which nobody can accept", async () =>
 
 type Handler = (ctx: TaskContext, ship: () => Promise<unknown>, isEarly: () => boolean) => unknown;
 
-/** Deploys `second` while the order sleeps, and lets its hour pass. */
-async function afterDeploy(first: Handler, second: Handler) {
+/** Deploys `second` once the order's hour has passed. `meanwhile` replays it during that hour. */
+async function afterDeploy(first: Handler, second: Handler, meanwhile?: Handler) {
   await using world = createWorld();
   const start = world.clock.now();
   const isEarly = () => world.clock.now() < start + 60_000;
@@ -62,6 +62,13 @@ async function afterDeploy(first: Handler, second: Handler) {
   const { id } = await world.drive(before.delay(undefined));
   await world.clock.advance("10m");
   await world.drive(worker.stop());
+  if (meanwhile) {
+    const app = await world.app([orderOf(meanwhile)]);
+    const other = app.createWorker();
+    await world.drive(other.start().then(() => app.tasks.edit(id, { in: 0 })));
+    await world.clock.advance("1m");
+    await world.drive(other.stop());
+  }
   await world.clock.advance("2h");
   const app = await world.app([after]);
   const { affected } = await world.drive(app.tasks.replay());
@@ -87,4 +94,18 @@ test("time: the same handler may, and any handler may leave out a sleep that is 
   expect(await afterDeploy(guardedWait, guardedWait)).toEqual(shipped);
   const sleeping: Handler = (ctx, ship) => ctx.sleep("cool off", "1h").then(ship);
   expect(await afterDeploy(sleeping, onlyShip)).toEqual(shipped);
+});
+
+test("time: after a pause, only a rollback may leave out the sleep", async () => {
+  const guardedSleep: Handler = async (ctx, ship, isEarly) => {
+    if (isEarly()) await ctx.sleep("cool off", "1h");
+    return ship();
+  };
+  const shipLater: Handler = async (_, ship) => await ship();
+  expect(await afterDeploy(guardedSleep, guardedSleep, onlyShip)).toMatchObject({
+    outcome: "shipped",
+  });
+  expect(await afterDeploy(guardedSleep, shipLater, onlyShip)).toMatchObject({
+    outcome: "REPLAY_DIVERGED",
+  });
 });
