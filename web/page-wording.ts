@@ -4,6 +4,7 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/\b(?:Pass|Add) --rerun STEP for /g, "Use the command line to rerun "],
   [/, pass --rerun[ =](?:STEP for )?/g, ", use the command line to rerun "],
   [/, and --rerun STEP for /g, ", and "],
+  [/, or add --from[ =](.+) to repeat it and /g, ", or retry from $1 to repeat it and "],
   [/\b[Aa] cancel of (\S+) with --no-undo/g, '"End without undos" on $1'],
   [/"etask tasks retry \S+ --accept-code --dry-run"/g, '"Accept code"'],
   [/: etask tasks resolve \S+(?: --step STEP)? --result JSON/g, "."],

@@ -128,7 +128,7 @@ export class Operator {
         return this.#retry(app);
       case "resolve":
         return this.#onTask(app, "resolve", ["failed"], ({ id }) =>
-          app.tasks.resolve(id, { result: null }),
+          app.tasks.resolve(id, { result: null, force: true }),
         );
       case "edit":
         return this.#onTask(app, "edit", ["pending", "scheduled"], (task) =>
@@ -159,7 +159,8 @@ export class Operator {
     const retry = (task: TaskView) => {
       const input = this.#chance.happens(newInputShare) ? this.#newInput(task) : undefined;
       // A task that has succeeded meanwhile would rightly run again.
-      const command = () => app.tasks.retry(task.id, { ...input, ifRevision: task.revision });
+      const command = () =>
+        app.tasks.retry(task.id, { ...input, ifRevision: task.revision, force: true });
       return this.#fleet.checks.commands.retry(task, command);
     };
     const fits = ({ id, parent }: TaskView) => (only ? id === only : !parent);

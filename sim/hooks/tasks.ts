@@ -46,7 +46,10 @@ export function tasksOf({ clock, random, process }: SimLife, check: HookCheck): 
     run,
     onFailed: async ({ id }, ctx) => {
       const { tasks } = ctx.app as App;
-      const call = random.pick([() => tasks.retry(id), () => tasks.resolve(id, { result: null })]);
+      const call = random.pick([
+        () => tasks.retry(id, { force: true }),
+        () => tasks.resolve(id, { result: null, force: true }),
+      ]);
       await check.ownCall(ctx.id, call).catch(() => {});
       await work(0);
     },

@@ -126,15 +126,15 @@ export class Operator {
   #retry({ tasks }: App, id: string): Promise<unknown> {
     this.#scene.tell(id, "is to be retried");
     const startsOver = !this.#scene.isOpen(id) && this.#chance.happens(0.3);
-    if (startsOver) return tasks.retry(id, { from: "charge" });
-    return this.#check.repairs.retries(id, () => tasks.retry(id));
+    if (startsOver) return tasks.retry(id, { from: "charge", force: true });
+    return this.#check.repairs.retries(id, () => tasks.retry(id, { force: true }));
   }
 
   async #resolve({ tasks }: App): Promise<void> {
     const id = this.#chance.pick(this.#scene.open().filter((each) => each.endsWith("review")));
     if (id === undefined) return;
     this.#scene.tell(id, "is to be resolved");
-    await this.#check.repairs.resolves(id, () => tasks.resolve(id, { result: null }));
+    await this.#check.repairs.resolves(id, () => tasks.resolve(id, { result: null, force: true }));
   }
 
   #die(): void {

@@ -129,8 +129,8 @@ function changeOf(chance: Chance, id: string): (app: App) => Promise<unknown> {
     signal,
     signal,
     ({ tasks }) => tasks.cancel(id),
-    ({ tasks }) => tasks.retry(id),
-    ({ tasks }) => tasks.retry(id),
-    ({ tasks }) => tasks.resolve(resolved, { result: null }),
+    ({ tasks }) => tasks.retry(id, { force: true }),
+    ({ tasks }) => tasks.retry(id, { force: true }),
+    ({ tasks }) => tasks.resolve(resolved, { result: null, force: true }),
   ]);
 }

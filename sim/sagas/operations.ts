@@ -101,19 +101,23 @@ async function execute(id: string, operation: Operation, doer: Performer, enqueu
       const from = await stepOf(app, id, operation.from);
       const rerun = await stepOf(app, id, operation.rerun);
       const steps = { ...(from && { from }), ...(rerun && { rerun: [rerun] }) };
-      return ledger.retrying(id, tasks.retry(id, { ...changeOf(operation), ...steps }));
+      return ledger.retrying(
+        id,
+        tasks.retry(id, { ...changeOf(operation), ...steps, force: true }),
+      );
     }
     case "retry below": {
       const { items } = await tasks.failed();
       const child = items.find((letter) => letter.id.startsWith(`${id}/`));
-      return tasks.retry(child?.id ?? `${id}/none`);
+      return tasks.retry(child?.id ?? `${id}/none`, { force: true });
     }
     case "resolve": {
-      if (!operation.step) return tasks.resolve(id, { result: "resolved" });
+      if (!operation.step) return tasks.resolve(id, { result: "resolved", force: true });
       const { message = "" } = (await tasks.get(id))?.error ?? {};
       const [step = "none"] = /\d\.\d|\buse(-[a-z]+)?(#\d+)?/.exec(message) ?? [];
       const isUndo = message.includes("could not undo");
-      return tasks.resolve(id, isUndo ? { step: `undo of ${step}` } : { step, result: "resolved" });
+      const given = isUndo ? { step: `undo of ${step}` } : { step, result: "resolved" };
+      return tasks.resolve(id, { ...given, force: true });
     }
     case "edit":
       ledger.moved.add(id);

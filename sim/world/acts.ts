@@ -265,11 +265,11 @@ async function performs(act: Act, doer: Doer): Promise<void> {
       ledger.moved.add(act.id);
       return void (await app.broker.update(act.id, act.change));
     case "retry":
-      return void (await ledger.retrying(act.id, app.tasks.retry(act.id)));
+      return void (await ledger.retrying(act.id, app.tasks.retry(act.id, { force: true })));
     case "signal":
       return void (await app.tasks.signal(act.id, SIGNAL, act.value ?? 1, act.options));
     case "retry many":
-      return void (await app.tasks.retryMany({ queue: act.queue, limit: 5 }));
+      return void (await app.tasks.retryMany({ queue: act.queue, limit: 5, force: true }));
     case "remove":
       ledger.removed.add(act.id);
       return void (await app.broker.remove(act.id));

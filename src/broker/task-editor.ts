@@ -178,8 +178,18 @@ export class TaskEditor implements TaskControl {
   retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
   async retry(id: string, options: RetryPlanOptions = {}): Promise<ManualRetryReceipt | RetryPlan> {
+    return this.#retry(id, parseRetryOptions(options, this.#runtime.clock.now()));
+  }
+
+  /** Retries a task that a filter has selected; see `retry/refusal.ts`. */
+  async retryMatching(id: string, options: RetryPlanOptions): Promise<void> {
+    const edit = parseRetryOptions(options, this.#runtime.clock.now());
+    await this.#retry(id, { ...edit, byFilter: true });
+  }
+
+  async #retry(id: string, parsed: Edit): Promise<ManualRetryReceipt | RetryPlan> {
     const { clock } = this.#runtime;
-    const requested = this.#withCopiedInput(parseRetryOptions(options, clock.now()));
+    const requested = this.#withCopiedInput(parsed);
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
       const edit = await this.#withNewInput(task, requested, "retry");

@@ -27,7 +27,7 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
   for await (const page of retryPages(run, { dryRun: true })) pages.push(page);
   const divergences = pages.flatMap((page) => page.divergences ?? []);
   const refused = pages.flatMap((page) => page.refused ?? []);
-  const warned = pages.flatMap((page) => page.warned ?? []);
+  const warned = pages.flatMap((page) => page.warned);
   const warnings = [...new Set(pages.flatMap((page) => page.warnings ?? []))];
   const cautions = [...new Set(pages.flatMap((page) => page.cautions ?? []))];
   if (!output.json) {

@@ -46,6 +46,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   ),
   TASK_CANCELLING: failed("Nothing was enqueued. Run etask tasks why ID to follow the other task."),
   TASK_HAS_PARENT: failed("Use the parent task instead. Run etask tasks tree ID to see its steps."),
+  RETRY_REFUSED: failed("Check what the plan names. If it is safe, repeat the command with --yes."),
   TASK_FAILED: failed("Run etask tasks get ID for details."),
   FINAL_ERROR: failed("The handler marked the error as final, so the task is not retried."),
   STEP_FAILED: failed(

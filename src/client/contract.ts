@@ -430,6 +430,8 @@ export type Act =
   | {
       readonly action: TaskAction;
       readonly tasks: readonly SeenTask[];
+      /** For a retry: goes ahead although a plan has warnings or cautions. */
+      readonly force?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have warnings. */
       readonly skipWarnings?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have cautions. */
@@ -444,6 +446,8 @@ export type Act =
         /** For a retry: only tasks that have failed for this reason. */
         readonly reason?: string | undefined;
       };
+      /** For a retry: includes the tasks with warnings, unless their work may be done. */
+      readonly force?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have warnings. */
       readonly skipWarnings?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have cautions. */
@@ -460,9 +464,8 @@ export type Act =
       readonly text?: string | undefined;
       readonly since?: string | undefined;
       readonly until?: string | undefined;
-      /** For a retry: leaves out the tasks whose plans have warnings. */
+      /** With or without these, the tasks whose plans have warnings or cautions are left out. */
       readonly skipWarnings?: boolean | undefined;
-      /** For a retry: leaves out the tasks whose plans have cautions. */
       readonly skipCautions?: boolean | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
@@ -529,9 +532,9 @@ export interface Acted {
   readonly done: number;
   /** Items that could not be changed, with the reasons. */
   readonly refused: readonly { readonly id: string; readonly why: string }[];
-  /** The tasks that `skipWarnings` or `skipCautions` has left out. */
+  /** The tasks that a retry has skipped because of their plans. */
   readonly warned?: readonly string[];
-  /** With `skipCautions`: those of them whose plans have cautions, but no warnings. */
+  /** Those of them whose plans have cautions, but no warnings. */
   readonly cautioned?: readonly SeenTask[];
   /** The first 20 changed items. */
   readonly ids: readonly string[];

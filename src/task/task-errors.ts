@@ -80,6 +80,39 @@ export class TaskNotUniqueError extends EtaskError {
   }
 }
 
+/** The plan of a retry or a resolve has warnings or cautions, and the caller has not forced it. */
+export class RetryRefusedError extends EtaskError {
+  readonly code = "RETRY_REFUSED";
+  readonly id: string;
+  /** Pass it as `ifRevision` with `force`, so that only this plan is forced. */
+  readonly revision: number;
+  readonly warnings: readonly string[];
+  readonly cautions: readonly string[];
+
+  /** `howToForce` completes "To go ahead anyway, …". */
+  constructor(
+    action: "retried" | "resolved",
+    { id, revision }: { readonly id: string; readonly revision: number },
+    plan: { readonly warnings: readonly string[]; readonly cautions?: readonly string[] },
+    howToForce = "pass force: true, or --yes to the command.",
+  ) {
+    const { warnings, cautions = [] } = plan;
+    super(
+      `Task ${id} was not ${action}, and nothing was changed. ` +
+        `${[...warnings, ...cautions].map(asSentence).join(" ")} To go ahead anyway, ${howToForce}`,
+    );
+    this.id = id;
+    this.revision = revision;
+    this.warnings = warnings;
+    this.cautions = cautions;
+  }
+}
+
+/** A warning that ends with a command has no full stop. */
+function asSentence(text: string): string {
+  return text.endsWith(".") ? text : `${text}.`;
+}
+
 /** An attempt, or all attempts together, took longer than allowed. */
 export class TimeoutError extends EtaskError {
   readonly code = "ATTEMPT_TIMEOUT";

@@ -1,4 +1,5 @@
 import type { TaskAnswer, TaskEdit } from "../../src/client/index.ts";
+import { messageOf } from "../acting.ts";
 import { actOrSay } from "../acting-in-forms.ts";
 import { COUNT, JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
@@ -29,14 +30,11 @@ export function Edit({
   ];
   const save = async (_: Values, { changed, revision = task.revision }: Draft) => {
     if (waits && Object.keys(changed).length === 0) return "Nothing was changed.";
-    try {
-      if (!waits && !(await mayRetry(task, changed))) return "It was not run again.";
-    } catch (error) {
-      return (error as Error).message;
-    }
+    const consent = waits ? {} : await mayRetry(task, changed).catch(messageOf);
+    if (typeof consent !== "object") return consent ?? "It was not run again.";
     const request = { tasks: [{ id: task.id, revision }], change: changed as TaskEdit };
     const refusal = await actOrSay(
-      { action: waits ? "edit" : "retry", ...request },
+      { action: waits ? "edit" : "retry", ...request, ...consent },
       waits ? "changed" : "retried",
     );
     if (refusal === undefined) done();

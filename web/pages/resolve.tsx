@@ -28,8 +28,9 @@ export function Resolve({ of: { id, name, revision, parent }, steps = [], done }
     try {
       const plan = await readPlan("tasks.resolve", input);
       const question = { title: `Resolve ${what}?`, text, yes: "Resolve" };
-      if (!(await confirmPlan(plan, question))) return "It was not resolved.";
-      await client.value.call("tasks.resolve", input);
+      const consent = await confirmPlan(plan, question);
+      if (!consent) return "It was not resolved.";
+      await client.value.call("tasks.resolve", { ...input, ...consent });
       notice.value = { text: `Resolved ${what}.` };
       done();
       return undefined;

@@ -29,8 +29,9 @@ export function RetryFrom({
     const input = { id, from, ifRevision: revision };
     try {
       const plan = await readPlan("tasks.retry", input);
-      if (!(await confirmPlan(plan, { title: `Retry from ${from}?`, text, yes: "Retry" }))) return;
-      await client.value.call("tasks.retry", input);
+      const consent = await confirmPlan(plan, { title: `Retry from ${from}?`, text, yes: "Retry" });
+      if (!consent) return;
+      await client.value.call("tasks.retry", { ...input, ...consent });
       notice.value = { text: `Retried from ${from}.` };
       done?.();
     } catch (error) {

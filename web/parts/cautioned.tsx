@@ -6,8 +6,7 @@ import { shortId } from "../ids.ts";
 import { linkToTask } from "../state.ts";
 import { confirm } from "./confirm.tsx";
 
-const LINKS_MAX = 10;
-/** The most tasks that one request may name. */
+/** The most tasks that one request may name. The dialog lists all of them. */
 const ASKED_MAX = 1_000;
 
 /** Retries them if the user insists, except those that have changed, as by a resolve. */
@@ -21,12 +20,11 @@ export async function askAboutCautioned(acted: Acted | undefined): Promise<void>
       "the work twice. Open each task and check. If its work is done, press Resolve there.",
     details: (
       <ul class="plan">
-        {tasks.slice(0, LINKS_MAX).map(({ id }) => (
+        {tasks.map(({ id }) => (
           <li key={id}>
             <a href={linkToTask(id)}>{shortId(id)}</a>
           </li>
         ))}
-        {tasks.length > LINKS_MAX && <li>and {tasks.length - LINKS_MAX} more</li>}
       </ul>
     ),
     // This dialog follows another one, so a double click must not answer it.
@@ -36,5 +34,5 @@ export async function askAboutCautioned(acted: Acted | undefined): Promise<void>
     isDangerous: true,
   });
   if (answer === undefined) return;
-  await actOnAll({ action: "retry", tasks, skipWarnings: true }, "retried");
+  await actOnAll({ action: "retry", tasks, force: true, skipWarnings: true }, "retried");
 }

@@ -39,7 +39,12 @@ export function Checks({ warnings, cautions }: Record<"warnings" | "cautions", r
   return <>{[...paragraphs("Warning", warnings), ...paragraphs("Caution", cautions)]}</>;
 }
 
-/** Resolves to whether the user agrees to the plan. `instead` leads to a safer action. */
+/** What a request gets once the user has agreed: `force` only for a plan with risks. */
+interface Consent {
+  readonly force?: true;
+}
+
+/** Resolves to `undefined` unless the user agrees. `instead` leads to a safer action. */
 export async function confirmPlan(
   { reruns, keeps, warnings, cautions = [], lateResults = [] }: RetryPlan,
   {
@@ -52,7 +57,7 @@ export async function confirmPlan(
     readonly instead?: ComponentChildren;
   },
   isDangerous = false,
-): Promise<boolean> {
+): Promise<Consent | undefined> {
   const details = (
     <div class="plan">
       <Checks warnings={warnings} cautions={cautions} />
@@ -78,7 +83,8 @@ export async function confirmPlan(
   const needsCheck = warnings.length + cautions.length > 0;
   const yes = needsCheck ? `${question.yes} anyway` : question.yes;
   const asked = { ...question, details, yes, isDangerous: isDangerous || needsCheck };
-  return (await confirm({ ...asked, shownCautions: cautions })) !== undefined;
+  if ((await confirm({ ...asked, shownCautions: cautions })) === undefined) return undefined;
+  return needsCheck ? { force: true } : {};
 }
 
 /** Asks before a retry, unless its plan is empty and the task has not succeeded. */
@@ -86,7 +92,7 @@ export async function mayRetry(
   { id, name, state }: Task,
   change: object = {},
   { alwaysAsks = false, isDangerous = false }: Care = {},
-): Promise<boolean> {
+): Promise<Consent | undefined> {
   const plan = await readPlan("tasks.retry", { id, ...change });
   const text = repeatText([state]);
   if (text !== "")
@@ -97,7 +103,7 @@ export async function mayRetry(
     return confirmPlan(plan, { title: `Retry ${name}?`, text, yes: "Retry", instead });
   }
   const isEmpty = plan.reruns.length + plan.keeps.length + plan.warnings.length === 0;
-  if (isEmpty && !plan.lateResults && !alwaysAsks && !isDangerous) return true;
+  if (isEmpty && !plan.lateResults && !alwaysAsks && !isDangerous) return {};
   const again = alwaysAsks || isDangerous ? `Task ${shortId(id)} runs again.` : "";
   const risk = isDangerous ? " Its work may not be safe to do twice." : "";
   const question = { title: `Retry ${name}?`, text: again + risk, yes: "Retry" };
@@ -118,10 +124,11 @@ function ResolveLink({ id }: { readonly id: string }) {
 export async function retryTask(task: Task, care: Care = {}): Promise<void> {
   const tasks = [{ id: task.id, revision: task.revision }];
   try {
-    if (justRetried.has(task.id) || !(await mayRetry(task, {}, care))) return;
+    const consent = !justRetried.has(task.id) && (await mayRetry(task, {}, care));
+    if (!consent) return;
     justRetried.add(task.id);
     setTimeout(() => justRetried.delete(task.id), DOUBLE_CLICK_MS);
-    await act({ action: "retry", tasks }, "retried");
+    await act({ action: "retry", tasks, ...consent }, "retried");
   } catch (error) {
     if (!justRetried.has(task.id)) notice.value = { text: (error as Error).message, bad: true };
   }

@@ -83,7 +83,7 @@ export class RerunCaller {
         input: { input },
         delay: { in: 500 },
       };
-      await this.#try(() => app.tasks.retry(id, options[how]));
+      await this.#try(() => app.tasks.retry(id, { ...options[how], force: true }));
     }
   }
 

@@ -4,7 +4,7 @@
  * if a task or step ran to its end but its result was refused, for example as too large.
  *
  * `plan.ts` collects such `Repeat`s, and {@link cautionsOf} turns them into text. Cautions are
- * separate from the plan's warnings, because scripts rely on what `skipWarnings` skips. A task gets
+ * separate from the plan's warnings, so that `skipCautions` can select them. A task gets
  * no caution if `at-most-once.ts` warns of it, or if the retry takes over its call to an agent.
  */
 
@@ -26,8 +26,8 @@ const NAMES_MAX = 100;
 /** The caution for a retry of which {@link runsHookAgain} holds. */
 export const HOOK_RUNS_AGAIN = "The retry runs onFailed again once the undos have ended";
 
-/** Whether `skipCautions` applies. It ignores the hook's caution, as hooks must be repeatable. */
-export function hasCautionToSkip(cautions: readonly string[]): boolean {
+/** Whether there is a caution besides the hook's, which is harmless: hooks must be repeatable. */
+export function mayRepeatWork(cautions: readonly string[]): boolean {
   return cautions.some((caution) => caution !== `${HOOK_RUNS_AGAIN}.`);
 }
 

@@ -27,6 +27,7 @@ import { compare, END, eventPosition, latest, START } from "../../task/steps/his
 import type { RetryChoice } from "../../task/steps/manual-retry.ts";
 import { failedGenerationOf, keptFailuresOf, ManualRetry } from "../../task/steps/manual-retry.ts";
 import { raceIn } from "../../task/steps/step-record.ts";
+import { isPartialAnswerStep } from "./agent-steps.ts";
 import {
   type EndedRun,
   endOfStep,
@@ -39,6 +40,7 @@ import {
   wasFatal,
 } from "./ended-run.ts";
 import { type FailureResponses, failureResponses } from "./failure-responses.ts";
+import { followersIn } from "./followers.ts";
 import { choiceText, selectorsOf } from "./step-selectors.ts";
 import { stepsFrom } from "./steps-from.ts";
 import { sendersOfOldToken, stepsOfWait, waitsOfRun, workNearWait } from "./waits.ts";
@@ -116,11 +118,13 @@ export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
     }
   }
   const senders = histories.flatMap(oldTokenSenders);
+  const followers = histories.flatMap((decision) => followersIn(decision.run, decision).steps);
   const retried = {
     generation,
     keeps: [...histories.flatMap(({ keptFailures }) => keptFailures), ...failedUndos],
     stale: histories.flatMap(({ stale }) => stale),
     ...(senders.length > 0 && { senders }),
+    ...(followers.length > 0 && { followers }),
     ...(childReruns.length > 0 && { below: childReruns }),
   };
   const hasForgotten = spec.forgot !== undefined || Object.keys(forgot).length > 0;
@@ -243,7 +247,7 @@ function decidePass(
   for (const key of undone) forgets.add(key);
   const reruns = steps.filter(runsAgain);
   const remaining = steps.filter((key) => !forgets.has(key));
-  const stale = staleSteps(run, remaining, undone[0]);
+  const stale = staleSteps(run, remaining, undoneWork({ run, undone })[0]);
   const nameable = [...new Set([...nameableFailures, ...stale])];
   return { run, reruns, keeps, forgets, keptFailures, fallback, undone, stale, nameable };
 }
@@ -344,6 +348,11 @@ function builtUpon(run: EndedRun, ignored: readonly string[] = []): Set<string> 
     if (run.records.has(key)) built.add(key);
   }
   return built;
+}
+
+/** The undone steps on whose work later steps may depend. */
+export function undoneWork({ run, undone }: Pick<StepsDecision, "run" | "undone">): string[] {
+  return undone.filter((key) => !isPartialAnswerStep(run, key));
 }
 
 /** Those of `steps` that have done work after the end of `undone`, the first undone step. */

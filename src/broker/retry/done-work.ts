@@ -66,8 +66,9 @@ function mayHaveBegun(spec: SpecRecord, end: StateRecord): boolean {
   if (!hasBegun(end)) return false;
   // It has had an earlier run, which may have begun; or an agent has accepted its call.
   if (generationOf(end) > 1 || end.accepted) return true;
-  // The input is checked before the handler is called.
+  // The input, and the task that it replaces, are checked before the handler is called.
   if (end.error?.code === "INVALID_INPUT" && end.attempt === 1) return false;
+  if (end.error?.code === "REPLACED_TOO_LATE" && end.attempt === 1) return false;
   // A task for an agent has done nothing unless an agent may have accepted its call.
   return spec.agent === undefined || mayHaveCalls(end);
 }

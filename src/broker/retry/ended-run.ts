@@ -13,6 +13,7 @@
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { TaskFailure } from "../../task/failure.ts";
+import { isNonStepKey } from "../../task/keys/step-keys.ts";
 import { outlineOf } from "../../task/read/outline.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { generationOf, hasSteps, UNDO } from "../../task/records/current.ts";
@@ -50,6 +51,8 @@ export interface EndedRun {
    * `records` and `tasks`, and must also be applied to any task that is read below these.
    */
   readonly amendment?: Amendment | undefined;
+  /** How the steps that the resolve gives a result had ended before it, by their keys. */
+  readonly resolvedEnds?: ReadonlyMap<string, StepEnd>;
 }
 
 /** How a step has ended. */
@@ -85,7 +88,22 @@ export async function readEndedRun(
     if (child) tasks.set(key, { ...child, failed });
   });
   const withRecords = { ...run, records: new Map(sorted), fatal: notes.fatal ?? {} };
-  return task.open ? afterUndos(withRecords) : withRecords;
+  const whole = task.open ? afterUndos(withRecords) : withRecords;
+  return amendment ? withResolvedEnds(store, whole, stored) : whole;
+}
+
+/** Adds the ends that a resolve replaces. They are read from the history without its writes. */
+async function withResolvedEnds(store: Store, run: EndedRun, stored: StoredTask) {
+  const isResolved = (key: string) =>
+    !isNonStepKey(key) && endOfStep(run, key)?.revision === run.amendment?.revision;
+  const keys = [...run.records.keys()].filter(isResolved);
+  if (keys.length === 0) return run;
+  const before = await readEndedRun(store, stored);
+  const ends = keys.flatMap((key) => {
+    const end = endOfStep(before, key);
+    return end ? [[key, end] as const] : [];
+  });
+  return { ...run, resolvedEnds: new Map(ends) };
 }
 
 /**

@@ -29,11 +29,11 @@ import { chunkKey } from "../../task/steps/step-record.ts";
 import { undosIn } from "../../task/steps/undo.ts";
 import { isOtherInput } from "../moves/change-spec.ts";
 import type { Edit } from "../moves/edit.ts";
+import { isAgentStep } from "./agent-steps.ts";
 import { type Amendment, amendedTask } from "./amendment.ts";
 import { atMostOnceWarnings, riskyTasksOfSteps } from "./at-most-once.ts";
 import {
   cautionsOf,
-  hasCautionToSkip,
   type Repeat,
   repeatedChunk,
   repeatedFunctions,
@@ -47,28 +47,38 @@ import {
   type StepsDecision,
   stepsOfRun,
 } from "./decision.ts";
-import { type EndedRun, endOfStep, readEndedRun, startedAfter, undoneSteps } from "./ended-run.ts";
+import {
+  type EndedRun,
+  endOfStep,
+  hasDoneWork,
+  readEndedRun,
+  startedAfter,
+  undoneSteps,
+} from "./ended-run.ts";
 import { lateCallsOf } from "./late-calls.ts";
 import { beginsAnew } from "./next-run.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
+import type { Risks } from "./refusal.ts";
 import { aboutSeveralUses, selectedAmong } from "./step-selectors.ts";
 import { hasVisibleOutcome } from "./waits.ts";
 import {
   aboutKeptAnswers,
+  aboutNewInput,
   aboutRetryFrom,
   aboutSkippedUndos,
   NAMES_SHOWN,
   namesInPlan,
   neededFrom,
   quotedNames,
+  repeatWarnings,
   retryWarnings,
 } from "./warnings.ts";
 
 const WARNINGS_MAX = 20;
 const LATE_RESULTS_MAX = 100;
 
-/** A plan, with two more fields from which `etask tasks why` makes its advice. */
-export interface PlanAndAdvice extends RetryPlan {
+/** A plan, with the further facts for its refusal and for the advice of `etask tasks why`. */
+export interface PlanAndAdvice extends RetryPlan, Pick<Risks, "mayRepeatDoneWork"> {
   /**
    * Set if a plain retry would give the handler the same results as before. Names the step to pass
    * as `from`, so that they can change.
@@ -110,6 +120,7 @@ export async function planRetry(
   // Whoever retries a task that has succeeded wants its work done again.
   const warnsOfRepeat = run.task.state.state !== "succeeded" && !isUndoing(task.state);
   const warnings = warnsOfRepeat ? atMostOnceWarnings(run, [run.task], [], reusableCalls) : [];
+  const mayRepeatDoneWork = warnings.length > 0;
   // A task that records a refused call may lack options of that call.
   const lost = refusedCallWarning(task);
   if (lost) warnings.push(lost);
@@ -120,6 +131,7 @@ export async function planRetry(
     reruns: [],
     keeps: [],
     warnings: [...warnings, ...(await aboutFailedUndos(store, task, amendment))],
+    mayRepeatDoneWork,
     lateResults,
     cautioned: isResolved ? [] : repeatOfRetriedTask(run.task, reusableCalls),
   };
@@ -129,15 +141,6 @@ export async function planRetry(
   const several = aboutSeveralUses(edit.rerun ?? [], plan.reruns);
   const allWarnings = [...several, ...plan.warnings].slice(0, WARNINGS_MAX);
   return { ...plan, warnings: allWarnings, ...(cautions.length > 0 && { cautions }) };
-}
-
-/** The warnings and cautions for which a bulk retry skips a task; `undefined` if it does not. */
-export function reasonsToSkip(
-  { warnings, cautions = [] }: Pick<RetryPlan, "warnings" | "cautions">,
-  options: { readonly skipWarnings?: boolean; readonly skipCautions?: boolean },
-): Pick<RetryPlan, "warnings" | "cautions"> | undefined {
-  if (options.skipCautions && hasCautionToSkip(cautions)) return { warnings, cautions };
-  return options.skipWarnings && warnings.length > 0 ? { warnings } : undefined;
 }
 
 /**
@@ -181,10 +184,12 @@ async function planSteps(
     const warnings = [
       ...atMostOnceWarnings(run, risky, path),
       ...aboutSkippedUndos(run, steps, path),
+      ...aboutNewInput(await lastingWork(store, run, path)),
     ];
     const decision = { run, reruns: steps, undone: undoneSteps(run) };
     const cautioned = [...repeatsAmong(risky), ...repeatedFunctions(decision, path)];
-    return { reruns: all, keeps: [], warnings, cautioned };
+    const mayRepeatDoneWork = warnings.length > 0;
+    return { reruns: all, keeps: [], warnings, cautioned, mayRepeatDoneWork };
   }
   if (isUndoing(task.state)) {
     const open = [...undosIn(run.records)].filter(([, { record }]) => !record.done || record.error);
@@ -194,7 +199,12 @@ async function planSteps(
   }
   const chunk = task.spec.chunk ? run.records.get(chunkKey(task.spec)) : undefined;
   if (all.length > 0 && chunk && isEnvelope(chunk.record.result)) {
-    return { reruns: [], keeps: [], warnings: [encryptedChunksWarning(path)] };
+    return {
+      reruns: [],
+      keeps: [],
+      warnings: [encryptedChunksWarning(path)],
+      mayRepeatDoneWork: true,
+    };
   }
   const { histories, spec } = decideRetry(run, edit);
   const plans: Subplan[] = [];
@@ -202,6 +212,23 @@ async function planSteps(
     plans.push(await planHistory(store, decision, spec, edit, nesting));
   const merged = mergedPlan(plans);
   return { ...merged, cautioned: [...repeatedChunk(run), ...(merged.cautioned ?? [])] };
+}
+
+/** The names of the steps that have succeeded and were not undone, also in unfinished children. */
+async function lastingWork(
+  store: Store,
+  run: EndedRun,
+  path: readonly string[],
+): Promise<string[]> {
+  const undone = new Set(undoneSteps(run));
+  const steps = stepsOfRun(run).filter((key) => !undone.has(key) && !isAgentStep(run, key));
+  const done = new Set(steps.filter((key) => hasDoneWork(run, key)));
+  const children = await childrenOf(store, { run, reruns: steps, forgets: done });
+  const workflows = children.filter(({ task }) => hasSteps(task.state));
+  const below = await readBounded(store, workflows, async ({ key, task }, store) =>
+    lastingWork(store, await readEndedRun(store, task), [...path, ...namesInPlan(run, [key], [])]),
+  );
+  return [...new Set([...namesInPlan(run, [...done], path), ...below.flat()])];
 }
 
 /** Turns the decision about one history into a plan, and adds the plans of its child workflows. */
@@ -229,16 +256,20 @@ async function planHistory(
   const repeatingChildren = new Set(
     childWorkflows.filter((_, index) => plans[index]?.repeatsWork).map(({ key }) => key),
   );
+  const aboutTasks = atMostOnceWarnings(run, repeated, path, reusableCalls);
+  const aboutSteps = repeatWarnings(decision, path);
   const own: Subplan = {
     reruns: namesInPlan(run, reruns, path),
     keeps: namesInPlan(run, keeps, path),
     warnings: [
-      ...atMostOnceWarnings(run, repeated, path, reusableCalls),
+      ...aboutTasks,
       ...retryWarnings(decision, path),
+      ...aboutSteps,
       ...aboutKeptAnswers(decision, path, earlierReruns, repeatingChildren),
       ...(from === undefined ? [] : aboutRetryFrom(decision, path)),
       ...(await forgottenNodeWarnings(store, withoutSteps)),
     ],
+    mayRepeatDoneWork: aboutTasks.length + aboutSteps.length > 0,
     lateResults,
     cautioned: [...repeatsAmong(repeated, reusableCalls), ...repeatedFunctions(decision, path)],
     needsFrom: neededFrom(decision, path),
@@ -261,6 +292,7 @@ function mergedPlan(plans: readonly Subplan[]): Subplan {
     needsFrom: plans.find(({ needsFrom }) => needsFrom !== undefined)?.needsFrom,
     expiresAt: earliestExpiry(plans),
     cautioned: plans.flatMap(({ cautioned = [] }) => cautioned),
+    mayRepeatDoneWork: plans.some(({ mayRepeatDoneWork }) => mayRepeatDoneWork),
     repeatsWork: plans.some(({ repeatsWork }) => repeatsWork),
   };
 }
@@ -314,7 +346,10 @@ interface Child {
  * The existing child tasks that are retried with the workflow, including those of maps. A chunk
  * counts even if it has succeeded, because some of its inputs may have failed.
  */
-async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision): Promise<Child[]> {
+async function childrenOf(
+  store: Store,
+  { run, reruns, forgets }: Pick<StepsDecision, "run" | "reruns" | "forgets">,
+): Promise<Child[]> {
   const { id } = run.task;
   const keys = reruns.filter((key) => !forgets.has(key));
   const children: Child[] = [];

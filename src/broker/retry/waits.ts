@@ -15,6 +15,7 @@ import { isCallbackSeed } from "../../task/steps/callback-token.ts";
 import { ownKey } from "../../task/steps/forgotten-steps.ts";
 import { compare, END } from "../../task/steps/history-position.ts";
 import { raceIn, racesIn } from "../../task/steps/step-record.ts";
+import { isPartialAnswerStep } from "./agent-steps.ts";
 import {
   type EndedRun,
   endOfStep,
@@ -48,6 +49,7 @@ export function isAnswered({ records }: EndedRun, key: string): boolean {
 export function hasVisibleOutcome(run: EndedRun, key: string): boolean {
   const record = run.records.get(key)?.record;
   if (!record || record.kind === "time" || isCallbackSeed(record)) return false;
+  if (isPartialAnswerStep(run, key)) return false;
   return record.kind !== "signal" || isAnswered(run, key);
 }
 

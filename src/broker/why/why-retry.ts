@@ -8,6 +8,7 @@
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
@@ -21,6 +22,7 @@ import { runsHookAgain } from "../retry/cautions.ts";
 import { mayHaveDoneWork } from "../retry/done-work.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
 import { planRetry } from "../retry/plan.ts";
+import { resolveNeedsForce } from "../retry/resolve.ts";
 import type { AdvisedStep } from "./advised-step.ts";
 import { CHANGES, retryPlan } from "./changes.ts";
 import {
@@ -60,6 +62,19 @@ export function withRetryAdvice(
     return withRemedy({ ...explained, ...flag }, advice.remedy);
   });
   return Promise.all(checked);
+}
+
+/** Makes the remedy of `reason`, a resolve of `task` or its `step`, a dry run if it is refused. */
+export async function withResolveAdvice(
+  store: Store,
+  clock: Clock,
+  reason: WhyReason,
+  task: StoredTask,
+  step?: string,
+): Promise<WhyReason> {
+  if (!(await resolveNeedsForce(store, clock, task, step))) return reason;
+  const hasWarning = "Its plan has a warning, so the command only shows the plan";
+  return { ...withDetails(reason, [hasWarning]), remedy: `${reason.remedy} --dry-run` };
 }
 
 /** Returns `undefined` if the plain retry, which `reason` suggests, is good advice. */

@@ -43,7 +43,7 @@ import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
 import { withHoldUps } from "./why-held-up.ts";
 import { whyOpenWaits } from "./why-open-waits.ts";
-import { withRetryAdvice } from "./why-retry.ts";
+import { withResolveAdvice, withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
 import { whyUndo } from "./why-undo.ts";
@@ -95,9 +95,8 @@ export async function whyOf(
       const reason = because("removed", "It is being removed, so it cannot be retried");
       return { id, state: undefined, reasons: [reason], revision: 0 };
     }
-    const now = clock.now();
     const reasons = task
-      ? await allReasons(store, now, task, redact)
+      ? await allReasons(store, clock, task, redact)
       : [await whyGone(store, clock, id, redact)];
     const after = await readTask(store, id);
     if (reads < READS_MAX && after?.stateRevision !== task?.stateRevision) continue;
@@ -108,7 +107,8 @@ export async function whyOf(
   }
 }
 
-async function allReasons(store: Store, now: number, task: StoredTask, redact: RedactTask) {
+async function allReasons(store: Store, clock: Clock, task: StoredTask, redact: RedactTask) {
+  const now = clock.now();
   const main = await reasonsOf(store, now, task, redact);
   const noWorker = await whyNoWorker(store, task);
   const explain = (step: StoredTask) => reasonsOf(store, now, step, redact);
@@ -116,7 +116,7 @@ async function allReasons(store: Store, now: number, task: StoredTask, redact: R
     ...(await withRetryAdvice(store, now, task, main)),
     ...(await whyOpenWaits(store, now, task, main)),
     ...noWorker,
-    ...(await whyOutcomeUnknown(store, task)),
+    ...(await whyOutcomeUnknown(store, clock, task)),
     ...(await whyUndo(store, task)),
     ...(await whyUndoBlocked(store, task, [...main, ...noWorker], explain)),
     ...(await whyStepsReplaced(store, task)),
@@ -203,14 +203,19 @@ async function whyStepsReplaced(store: Store, { id, state }: StoredTask): Promis
  * took effect. A person must check, and then retry or resolve. If the interrupted work is in a
  * child task, the advice is about that step.
  */
-async function whyOutcomeUnknown(store: Store, task: StoredTask): Promise<readonly WhyReason[]> {
+async function whyOutcomeUnknown(
+  store: Store,
+  clock: Clock,
+  task: StoredTask,
+): Promise<readonly WhyReason[]> {
   const { id, state } = task;
   if (state?.state !== "failed" || isUndoing(state) || !isOutcomeUnknown(state.error)) return [];
   // A step can be resolved only while its workflow has failed.
   const parent = task.spec.parent && (await readTask(store, task.spec.parent.id));
   if (parent && parent.state?.state !== "failed") return [];
   if (state.error?.code === "OUTCOME_UNKNOWN") {
-    return [hasSteps(state) ? workflowAdvice(id) : advice(id, CHANGES.resolveTask(id))];
+    if (hasSteps(state)) return [workflowAdvice(id)];
+    return [await withResolveAdvice(store, clock, advice(id, CHANGES.resolveTask(id)), task)];
   }
   const workflow = await readFailedWorkflow(store, task);
   const step = workflow.causes.find(({ tasks }) => isOutcomeUnknown(tasks[0]?.state?.error));
@@ -221,9 +226,9 @@ async function whyOutcomeUnknown(store: Store, task: StoredTask): Promise<readon
     const reason = because("outcome-unknown", text, retryPlan(root, { dangerous: true }));
     return [withStep(reason, TASK_STEPS.checkPlan())];
   }
-  if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyOutcomeUnknown(store, child);
+  if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyOutcomeUnknown(store, clock, child);
   const reason = advice(child.id, CHANGES.resolveStep(id, step.name, child.id));
-  if (!task.spec.ending) return [reason];
+  if (!task.spec.ending) return [await withResolveAdvice(store, clock, reason, task, step.name)];
   const undone = "Steps were undone, so the command only shows the plan";
   return [{ ...withDetails(reason, [undone]), remedy: `${reason.remedy} --dry-run` }];
 }

@@ -17,7 +17,7 @@ import { requireQueue } from "../../task/keys/names.ts";
 import { acceptMatching } from "../accept-matching.ts";
 import { changeCommand } from "../many-tasks.ts";
 import type { Presentations } from "../operation-commands.ts";
-import { addYesFlag, performPlanned } from "../planned-change.ts";
+import { performPlanned, YES_FLAG } from "../planned-change.ts";
 import { retryMatching } from "../retry-matching.ts";
 
 const CANCEL_NOTES = `
@@ -45,8 +45,10 @@ timeouts are reset, and its history is kept. With the id of a workflow that has 
 that wait in a backoff are tried now.
 
 With ids, the plan is printed first: the steps that run again, those that are kept, warnings, and
-cautions about work that may be done already. --dry-run prints only the plan. A terminal asks about
-warnings and cautions; with filters, it skips the tasks that have warnings. A script is never asked.
+cautions about work that may be done already. --dry-run prints only the plan. If it has warnings or
+cautions, a terminal asks, and a script is refused. With filters, such tasks are skipped and named,
+and the exit code is 1, unless --skip-warnings and --skip-cautions say that you expect this. Work
+that may be done already can be forced only by id.
 
 A loop numbers its steps: send, send#2, send#3. "--from send" starts at the first use.
 "--rerun send" selects every use that can run again, and "--rerun 'send#1'" only the first.
@@ -104,7 +106,6 @@ export const CHANGE_COMMANDS: Presentations = {
   retry: changeCommand("tasks.retry", {
     done: "retried",
     notes: RETRY_NOTES,
-    moreFlags: addYesFlag,
     examples: [
       `ticket-81 --input '{"device":"/dev/sdc"}'`,
       "order-7 --dry-run",
@@ -113,17 +114,17 @@ export const CHANGE_COMMANDS: Presentations = {
       "--queue mail --error TimeoutError --limit 1000 --dry-run",
       "--state failed expired --since 2h",
     ],
-    flags: { queue: "--to-queue", reason: "--note" },
+    flags: { queue: "--to-queue", reason: "--note", ...YES_FLAG },
     check: ({ queue }) => void (queue !== undefined && requireQueue(queue, "--to-queue")),
     many: async (run) => {
-      const { acceptCode, ifDivergence, ...change } = Object(run.input.change);
+      const { acceptCode, ifDivergence, force, ...change } = Object(run.input.change);
       const flag = ["from", "rerun"].find((name) => name in change);
       if (flag !== undefined) {
         throw new InvalidOptionsError(
           `--${flag} requires task ids, because steps differ between tasks.`,
         );
       }
-      const input = { ...run.input, change, acceptCode, ifDivergence };
+      const input = { ...run.input, change, acceptCode, ifDivergence, force };
       return (acceptCode ? acceptMatching : retryMatching)({ ...run, input });
     },
     render: (
@@ -143,7 +144,7 @@ export const CHANGE_COMMANDS: Presentations = {
       `payout-12 --result '{"transfer":"tr_81"}' --reason 'the bank shows it'`,
       `order-7 --step charge --result '{"id":"ch_81"}' --dry-run`,
     ],
-    moreFlags: addYesFlag,
+    flags: YES_FLAG,
     act: (run) =>
       performPlanned(run, "tasks.resolve", run.input, ({ output }, done: ResolveReceipt) =>
         output.line(`${done.id} resolved${done.resumed ? `; ${done.resumed} resumes` : ""}`),

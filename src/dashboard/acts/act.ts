@@ -39,7 +39,7 @@ interface ActionRule {
 
 const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
   cancel: { runs: "tasks.cancel", fields: ["reason"] },
-  retry: { runs: "tasks.retry", fields: ["change", ...SKIPS] },
+  retry: { runs: "tasks.retry", fields: ["change", "force", ...SKIPS] },
   remove: { runs: "tasks.remove" },
   run: { runs: "tasks.edit" },
   edit: { runs: "tasks.edit", fields: ["change"] },
@@ -82,7 +82,7 @@ export function parseAct(body: unknown): Act {
     );
   }
   if (supported.includes("dryRun") && "dryRun" in fields) requireBoolean("dryRun", fields.dryRun);
-  for (const name of SKIPS) requireBoolean(name, fields[name] ?? false);
+  for (const name of ["force", ...SKIPS]) requireBoolean(name, fields[name] ?? false);
   return fields as Act;
 }
 

@@ -4,8 +4,9 @@
  * The response (`Acted`) counts the changed tasks, lists those that could not be changed, and has a
  * cursor if the browser must send another request for the rest.
  *
- * A retry may skip the tasks whose plans have *warnings* (something that a person should check
- * first) or *cautions* (work that would be repeated although it may have had its effect).
+ * A retry leaves out the tasks whose plans have *warnings* (something that a person should check
+ * first) or *cautions* (work that would be repeated although it may have had its effect). `force`
+ * applies as in the operations, and a group cannot be forced.
  */
 import { TASK_FILTER } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
@@ -20,7 +21,8 @@ import {
   shown,
 } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
-import { planRetry, reasonsToSkip } from "../../broker/retry/plan.ts";
+import { planRetry } from "../../broker/retry/plan.ts";
+import { isSkipped, type Skips } from "../../broker/retry/refusal.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
 import type { RetryManyReport, TaskState } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
@@ -34,14 +36,15 @@ import { failureTest, groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, type Requester, runOperation } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
 
-type BulkReport = Pick<RetryManyReport, "ids" | "cursor" | "warned">;
+type BulkReport = Pick<RetryManyReport, "ids" | "cursor"> &
+  Partial<Pick<RetryManyReport, "warned">>;
 type TaskAct = Extract<Act, { readonly action: TaskAction }>;
 type FilterAct = Extract<TaskAct, { readonly filter: unknown }>;
-type Skips = { readonly [Name in "skipWarnings" | "skipCautions"]?: boolean | undefined };
 
 /** Most task ids, and most refusals, that a response lists. */
 const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
+const SKIP_ALL = { skipWarnings: true, skipCautions: true };
 const FILTERS = ["tab", ...Object.keys(TASK_FILTER)];
 /** The tabs that can be acted on, with the state of their tasks if they have only one. */
 const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
@@ -75,7 +78,7 @@ export async function actOnTasks(
   name: string,
   request: TaskAct,
 ): Promise<Acted> {
-  const { action, reason } = request;
+  const { action, reason, force } = request;
   requireKnownKeys("change", request.change ?? {}, ["input", "queue", "priority", "in"]);
   if (request.change) requireRight(requester.visitor, "edit");
   // To run a task now is to edit its delay.
@@ -85,7 +88,7 @@ export async function actOnTasks(
   const selected = requireTasks(request.tasks);
   const { tasks, ...skipped } = await applySkips(requester, selected, request, change ?? {});
   const response = await actOnEach(tasks, async ({ id, revision: ifRevision }) => {
-    const input = { ...change, ...withoutEmptyFields({ id, ifRevision, reason }) };
+    const input = { ...change, ...withoutEmptyFields({ id, ifRevision, reason, force }) };
     const { outcome } = await runOperation<{ outcome?: string }>(requester, name, input);
     if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
   });
@@ -99,7 +102,7 @@ async function actOnFilter(
   request: FilterAct,
   change?: OperationInput,
 ) {
-  const { action, reason, dryRun, cursor, skipWarnings, skipCautions } = request;
+  const { action, reason, dryRun, cursor, force, skipWarnings, skipCautions } = request;
   const filter = selectionOf(request.filter, action === "retry" ? [...FILTERS, "reason"] : FILTERS);
   if (action === "retry" && !["failed", "expired"].includes(`${filter.state ?? "failed"}`)) {
     throw new InvalidOptionsError(
@@ -117,11 +120,12 @@ async function actOnFilter(
     ...options,
     dryRun,
     cursor,
+    force,
     skipWarnings,
     skipCautions,
   });
   const report = await runOperation<BulkReport>(requester, `${name}Many`, input);
-  const skipped = report.warned && skippedOf(report.warned, request);
+  const skipped = report.warned && skippedOf(report.warned);
   return responseFor(report.ids, { cursor: report.cursor, ...skipped });
 }
 
@@ -175,51 +179,51 @@ export async function retryGroup(
   const groups = await groupFailures(app.services.store, failures.filter(matchesSearch), requester);
   const found = groups.find(({ key, last }) => key === group && matchesSearch(last));
   const members = found?.failures.map(({ id }) => ({ id })) ?? [];
-  const { tasks, ...skipped } = await applySkips(requester, members, request);
+  const { tasks, ...skipped } = await applySkips(requester, members, SKIP_ALL);
   const batch = tasks.slice(0, CHANGED_MAX);
   const nextCursor = tasks.length > batch.length || !complete ? `${revision}/` : undefined;
   const ids = batch.map(({ id }) => id);
   if (dryRun) return responseFor(ids, { cursor: nextCursor, ...skipped, done: tasks.length });
-  const response = await actOnEach(batch, ({ id }) =>
-    app.tasks.retry(id, { by: authorOf(requester.visitor.user) }),
+  const response = await actOnEach(batch, ({ id, revision }) =>
+    app.tasks.retry(id, {
+      by: authorOf(requester.visitor.user),
+      ...(revision !== undefined && { ifRevision: revision }),
+    }),
   );
   // Without any success there is no cursor, or the client would continue for ever.
   return { ...response, ...skipped, cursor: response.done > 0 ? nextCursor : undefined };
 }
 
-/** Separates the tasks that `skipWarnings` or `skipCautions` leaves out, as `retryMany` does. */
+/**
+ * Separates the tasks that `skipWarnings` or `skipCautions` leaves out. The others get the revision
+ * of the plan that was judged, so that `force` applies to no later one.
+ */
 async function applySkips(
   { app }: Requester,
   tasks: readonly SeenTask[],
   skips: Skips,
   change: OperationInput = {},
 ): Promise<{ readonly tasks: readonly SeenTask[] } & Pick<Acted, "warned" | "cautioned">> {
-  const { skipWarnings = false, skipCautions = false } = skips;
-  if (!skipWarnings && !skipCautions) return { tasks };
+  if (!skips.skipWarnings && !skips.skipCautions) return { tasks };
   const { store } = app.services;
   const edit = change.input === undefined ? {} : { input: { value: change.input } };
-  const warned = await readBounded(store, tasks, async ({ id, revision }, store) => {
-    const task = await readTask(store, id);
-    if (!task?.state || !isFinal(task.state.state)) return [];
-    const skip = reasonsToSkip(await planRetry(store, task, edit), { skipWarnings, skipCautions });
-    return skip ? [{ id, revision: revision ?? task.revision, ...skip }] : [];
+  const judged = await readBounded(store, tasks, async (seen, store) => {
+    const task = await readTask(store, seen.id);
+    const hasEnded = task?.state !== undefined && isFinal(task.state.state);
+    const { warnings = [], cautions = [] } = hasEnded ? await planRetry(store, task, edit) : {};
+    const revision = seen.revision ?? task?.revision;
+    return { id: seen.id, ...(revision !== undefined && { revision }), warnings, cautions };
   });
-  const others = tasks.filter((_, index) => warned[index]?.length === 0);
-  return { tasks: others, ...skippedOf(warned.flat(), skips) };
+  const others = judged.filter((task) => !isSkipped(task, skips));
+  return { tasks: others, ...skippedOf(judged.filter((task) => isSkipped(task, skips))) };
 }
 
-/**
- * Reports the tasks that a retry skipped: `warned` has all of them, and with `skipCautions`,
- * `cautioned` has those that had only cautions and no warning.
- */
-function skippedOf(
-  warned: NonNullable<RetryManyReport["warned"]>,
-  { skipCautions }: Skips,
-): Pick<Acted, "warned" | "cautioned"> {
+/** Reports the skipped tasks: `warned` has all, and `cautioned` those without a warning. */
+function skippedOf(warned: RetryManyReport["warned"]): Pick<Acted, "warned" | "cautioned"> {
   const cautioned = warned.flatMap(({ id, revision, warnings }) =>
     warnings.length === 0 && revision !== undefined ? [{ id, revision }] : [],
   );
-  return { warned: warned.map(({ id }) => id), ...(skipCautions && { cautioned }) };
+  return { warned: warned.map(({ id }) => id), cautioned };
 }
 
 /**

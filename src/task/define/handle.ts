@@ -129,6 +129,8 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
    *
    * @throws TaskNotEndedError (`TASK_NOT_ENDED`) for any other open task; nothing was changed.
    * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
+   * @throws RetryRefusedError (`RETRY_REFUSED`) when the plan has a warning or caution, unless
+   *   `force` is set.
    */
   retry(options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
   retry(

@@ -93,7 +93,7 @@ class Chaos {
       () => app.tasks.cancel(this.#someId()),
       () => app.tasks.handle(this.#someId()).reschedule({ in: this.#below(5_000) }),
       () => app.tasks.handle(this.#someId()).edit(this.#below(9)),
-      () => app.tasks.retry(this.#someId(), { queue: QUEUES[this.#below(2)] ?? "a" }),
+      () => app.tasks.retry(this.#someId(), { queue: QUEUES[this.#below(2)] ?? "a", force: true }),
       () => app.tasks.retryMany({ queue: QUEUES[this.#below(2)] ?? "a", limit: 5 }),
       () => this.#control(app),
       () => this.#control(app),
