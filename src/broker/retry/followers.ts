@@ -48,14 +48,14 @@ export function followersIn(run: EndedRun, { reruns, keeps, forgets }: Outcomes)
   const follows = (key: string, [cause, end]: readonly [string, StepEnd]) =>
     key !== cause &&
     (run.records.get(key)?.record.handles?.includes(cause) || startedAfter(run, key, end));
-  const kept = new Set(keeps);
-  // A map that continues keeps its successful tasks, and an open callback only its token.
-  const leavesOutcome = (key: string) =>
-    kept.has(key)
-      ? endOfStep(run, key) !== undefined && !isCallbackSeed(run.records.get(key)?.record)
-      : !forgets.has(key) && hasDoneWork(run, key);
+  // A callback's token is no outcome. A map that continues keeps its successful tasks.
+  const withOutcomes = new Set([
+    ...keeps.filter((key) => endOfStep(run, key) && !isCallbackSeed(run.records.get(key)?.record)),
+    ...reruns.filter((key) => !forgets.has(key) && hasDoneWork(run, key)),
+  ]);
   const steps = [...run.records.keys()].filter(
-    (key) => leavesOutcome(key) && (earlier.has(key) || [...ends].some((end) => follows(key, end))),
+    (key) =>
+      withOutcomes.has(key) && (earlier.has(key) || [...ends].some((end) => follows(key, end))),
   );
   const causes = [...ends].filter((end) => steps.some((key) => follows(key, end)));
   return { steps, causes: causes.map(([key]) => key), mayTakeNewPath: ends.size > 0 };
