@@ -2,7 +2,7 @@
  * Plays random programs on the model and on the engine, and prints where they differ:
  *
  *     node --import tsx test/system/model/run.ts --seed 1 --runs 800 [--mode crash] [--codec]
- *       [--repeats]
+ *       [--repeats | --rethrows]
  *
  * Without a mode all modes share the runs. `--runs 1` prints the program, both traces and the
  * record. It fails if a program differs, or if too many of a hundred or more stay unjudged.
@@ -10,6 +10,7 @@
 
 import { parseArgs } from "node:util";
 import { checkMany, MODES, repeating, UNJUDGED_SHARE_MAX } from "./check.ts";
+import { playManyRethrows } from "./rethrows.ts";
 
 const { values } = parseArgs({
   options: {
@@ -18,6 +19,7 @@ const { values } = parseArgs({
     mode: { type: "string" },
     codec: { type: "boolean", default: false },
     repeats: { type: "boolean", default: false },
+    rethrows: { type: "boolean", default: false },
   },
 });
 const [seed, runs] = [Number(values.seed), Number(values.runs)];
@@ -25,6 +27,13 @@ const modes = MODES.filter((mode) => values.mode === undefined || mode === value
 if (!Number.isInteger(seed) || !Number.isInteger(runs) || runs < 1 || modes.length === 0) {
   console.error(`Usage: run.ts --seed N --runs N [--mode ${MODES.join("|")}]`);
   process.exit(2);
+}
+
+if (values.rethrows) {
+  const { report, violations, refused, unforced } = await playManyRethrows(seed, runs);
+  const sums = `${violations.length} violations; ${refused} refused, ${unforced} unforced`;
+  console.log([...report, sums].join("\n"));
+  process.exit(violations.length > 0 ? 1 : 0);
 }
 
 const summary: string[] = [];

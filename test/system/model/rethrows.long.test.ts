@@ -1,0 +1,25 @@
+import { expect, test } from "vitest";
+import { builtWith } from "../../../sim/mutations/run-mutation.ts";
+import { extent } from "../../support/extent.ts";
+import { playManyRethrows } from "./rethrows.ts";
+
+test("model: an unforced retry never gives a use the record of another", async () => {
+  const { report, refused, unforced } = await playManyRethrows(1, extent(60, 300));
+  expect(report.join("\n")).toBe("");
+  expect(Math.min(refused, unforced)).toBeGreaterThan(10);
+});
+
+test.for([
+  ["the plan does not warn of followers", "warnings", "...aboutFollowers(decision, list, path),"],
+  ["a resolve forgets the failure that it replaces", "followers", "run.resolvedEnds"],
+  [
+    "a retry forgets the followers of the last one",
+    "followers",
+    "run.task.spec.retried?.followers",
+  ],
+] as const)("model: finds it if %s", async ([name, file, find]) => {
+  const edits = [{ file: `src/broker/retry/${file}.ts`, find, replace: "" }];
+  const built = await builtWith({ name, edits }, "test/system/model/rethrows.ts");
+  const { violations } = await (built as typeof import("./rethrows.ts")).playManyRethrows(1, 150);
+  expect(violations).toContainEqual(expect.stringContaining("has got the record of"));
+});
