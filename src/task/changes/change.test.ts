@@ -28,7 +28,7 @@ test("retry: a lost answer does not retry a task again that has failed meanwhile
   await using world = createWorld();
   const { id, runs } = await failedTask(world);
   const operator = await world.app([], { beat: false, decorate: losingAnswer(world, "ready/") });
-  await world.drive(operator.tasks.retry(id));
+  await world.drive(operator.tasks.retry(id, { force: true }));
   await world.clock.advance(5_000);
   expect(runs.count).toBe(2);
 });
@@ -37,7 +37,7 @@ test("retry: if the history cannot tell whether it was applied, it says so and s
   await using world = createWorld();
   const { id, runs } = await failedTask(world);
   const operator = await world.app([], { beat: false, decorate: losingAnswer(world, "ready/") });
-  const outcome = operator.tasks.retry(id).catch((error) => error);
+  const outcome = operator.tasks.retry(id, { force: true }).catch((error) => error);
   await world.clock.advance(2_000);
   world.storage.compact(world.storage.revision);
   expect(await world.drive(outcome)).toMatchObject({
@@ -68,7 +68,7 @@ test("cancel: a stale read of an earlier end does not spare a retried task", asy
   const decorate = (below: typeof world.store) => new LaggingStore(below);
   const operator = await world.app([], { beat: false, decorate });
   const ended = world.storage.revision;
-  await app.tasks.retry(id);
+  await app.tasks.retry(id, { force: true });
   lagsAt = ended;
   expect(await operator.tasks.cancel(id)).toMatchObject({ outcome: "cancelled" });
 });

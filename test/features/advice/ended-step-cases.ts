@@ -65,7 +65,7 @@ async function checkPlanAndRetry(stage: Stage, command = "") {
   stage.isBroken = false;
   await stage.run(command);
   expect(await stage.stateOf("a")).toBe("failed");
-  await stage.run(command.replace(" --dry-run", ""));
+  await stage.runAfterRefusal(command.replace(" --dry-run", ""));
   expect(await stage.stateOf("a")).toBe("succeeded");
   expect(stage.effects).toEqual(["charge", "record", "record"]);
 }
@@ -176,7 +176,7 @@ export const ENDED_STEPS: TaskStepCases<
     await deploy([order]);
     await stage.skip("5s");
     await stage.why("a", "outcome-unknown");
-    await stage.run("etask tasks retry a");
+    await stage.runAfterRefusal("etask tasks retry a");
     expect(stage.effects).toEqual(["reserve", "ship"]);
     return step("a");
   },
@@ -256,7 +256,8 @@ export const ENDED_STEPS: TaskStepCases<
     await stage.skip("5s");
     await stage.finding("failed");
     stage.isBroken = false;
-    await stage.run("etask tasks resolve paid --result null && etask tasks retry unpaid");
+    await stage.run("etask tasks resolve paid --result null");
+    await stage.runAfterRefusal("etask tasks retry unpaid");
     expect([await stage.stateOf("paid"), stage.effects]).toEqual(["succeeded", ["paid", "unpaid"]]);
     return step();
   },
@@ -276,7 +277,7 @@ export const ENDED_STEPS: TaskStepCases<
     await stage.finding("failed");
     stage.isBroken = false;
     await stage.run("etask tasks resolve a --step pay --result null");
-    await stage.run("etask tasks retry b");
+    await stage.runAfterRefusal("etask tasks retry b");
     expect(stage.effects).toEqual(["a/pay", "a/ship", "b/pay", "b/ship"]);
     return step();
   },

@@ -97,6 +97,14 @@ export class Stage implements AsyncDisposable {
     for (const command of new Set(commands)) await this.run(command);
   }
 
+  /** Runs a command that is refused for its plan, and then again as the refusal says. */
+  async runAfterRefusal(line: string): Promise<void> {
+    const [[, ...args] = []] = wordsOf(line);
+    const refusal = { code: 1, stderr: expect.stringContaining("repeat the command with --yes") };
+    expect(await this.#command(args)).toMatchObject(refusal);
+    await this.run(`${line} --yes`);
+  }
+
   /** Runs a line of the shell through the command line, and lets a minute pass. */
   async run(line: string): Promise<void> {
     for (const [program, ...args] of wordsOf(line)) {

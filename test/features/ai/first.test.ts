@@ -78,3 +78,21 @@ test("chat: an edit deletes what follows, and a refusal shows its reason", async
   expect(served.rows).toMatchObject([{ question: { parts: [{ text: "Edited" }] } }]);
   expect([tab.errors, left]).toEqual([["No more today."], -1]);
 });
+
+test("runAgent: its own steps give a manual retry no warning", async () => {
+  const turn = defineTask({
+    name: "turn",
+    async run(text: string, ctx) {
+      const question: ai.UIMessage = { id: "q", role: "user", parts: [{ type: "text", text }] };
+      await agent()(ctx, { messages: [question], save: () => {} });
+      await ctx.step("index", () => Promise.reject(new Error("Refused.")));
+    },
+  });
+  await using t = await testApp({ tasks: [turn], logger: false });
+  const task = await turn.delay("Hello");
+  await t.until(task.settle());
+  const plan = { reruns: expect.arrayContaining(["agent:partial"]), warnings: [] };
+  expect(await task.retry({ dryRun: true })).toMatchObject(plan);
+  expect(await task.retry({ dryRun: true, input: "Hi" })).toMatchObject(plan);
+  await task.retry();
+});

@@ -197,3 +197,24 @@ test("bullmq: a deduplicated job leaves its id to a later job of the same bulk",
   ]);
   expect((await queue.getJob("a"))?.name).toBe("other");
 });
+
+test("bullmq: a retry that could do harm is refused, and names the command", async () => {
+  const { app, queue, work } = await open();
+  const worker = work(async (job) => {
+    await job.ctx.step("send", fail).catch(async (error) => {
+      if (job.name === "alerting") await job.ctx.step("alert", () => {});
+      throw error;
+    });
+  });
+  const failed = next(worker, "failed", 2);
+  const [job, plain] = [await queue.add("alerting", {}), await queue.add("plain", {})];
+  await failed;
+  await worker.close();
+  const error = await job.retry().catch((error) => error);
+  expect(error).toMatchObject({ code: "RETRY_REFUSED" });
+  expect(error.message).toContain(`run: etask tasks retry ${error.id} --yes`);
+  await expect(queue.retryJobs()).rejects.toThrow(/skipped 1 of 2 jobs.* --yes$/);
+  expect([await job.getState(), await plain.getState()]).toEqual(["failed", "waiting"]);
+  await app.tasks.retry(error.id, { force: true });
+  expect(await job.getState()).toBe("waiting");
+});

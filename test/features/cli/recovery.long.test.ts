@@ -29,7 +29,8 @@ test("retry: a dry run prints the plan, and only a terminal asks about a warning
   expect([asked.code, asked.stderr.match(/\[y\/N\]/g)?.length]).toEqual([1, 2]);
   expect(await failed()).toEqual(["a", "c"]);
   await withinTerminal(store, "", "tasks", "retry", "a", "--yes");
-  expect((await withinAt(store, "tasks", "retry", "c")).stderr).toContain("warning:");
+  expect((await withinAt(store, "tasks", "retry", "c")).stderr).toContain("RETRY_REFUSED");
+  expect((await withinAt(store, "tasks", "retry", "c", "--yes")).stderr).toContain("warning:");
   expect(await failed()).toEqual([]);
 });
 
@@ -40,7 +41,7 @@ test("retry: with a filter, a terminal skips the tasks that have warnings", asyn
   await withinAt(store, "tasks", "retry", "--all", "--skip-warnings");
   expect((await withinAt(store, "tasks", "retry", "a", "--skip-warnings")).code).toBe(2);
   expect(await failed()).toEqual(["a", "b", "c"]);
-  await withinAt(store, "tasks", "retry", "--all");
+  await withinAt(store, "tasks", "retry", "--all", "--yes");
   expect(await failed()).toEqual([]);
 });
 
@@ -69,6 +70,8 @@ test("retry: with ids, only a terminal asks about a caution", async () => {
   expect(await failed()).toEqual(["a", "c"]);
   await withinTerminal(store, "", "tasks", "retry", "a", "--json");
   await withinAt(store, "tasks", "retry", "c");
+  expect(await failed()).toEqual(["a", "c"]);
+  await withinAt(store, "tasks", "retry", "a", "c", "--yes");
   expect(await failed()).toEqual([]);
 });
 
@@ -83,22 +86,21 @@ test("retry: with a filter, a terminal asks once about cautions, within --limit"
   expect((await retry("y\n", "--skip-cautions")).stderr).not.toContain("[y/N]");
   const agreed = await retry("y\n", "--limit", "2");
   expect(agreed.stderr).toContain("2 retried; 1 skipped");
-  expect([agreed.code, await failed()]).toEqual([0, ["c"]]);
-  await retry("", "--yes");
-  expect(await failed()).toEqual([]);
+  expect([agreed.code, await failed()]).toEqual([1, ["c"]]);
+  expect([(await retry("", "--yes")).code, await failed()]).toEqual([1, ["c"]]);
 });
 
-test("retry: with a filter, a script sees cautions in a dry run, and may skip them", async () => {
+test("retry: with a filter, a script skips cautions, also in a dry run", async () => {
   const { store, failed } = await failedPayouts();
   const retry = (...flags: string[]) => withinAt(store, "tasks", "retry", "--all", ...flags);
   const dry = await retry("--dry-run", "--limit", "2");
-  expect(dry.stdout).toBe("a\nb");
-  expect(dry.stderr.match(/^\w+ caution:/gm)?.sort()).toEqual(["a caution:", "b caution:"]);
+  expect(dry.stdout).toBe("plain");
+  expect(dry.stderr.match(/^\w+(?= skipped:)/gm)?.sort()).toEqual(["a", "b", "c"]);
   const report = JSON.parse((await retry("--skip-cautions", "--json")).stdout);
   expect(report).toMatchObject({ ids: ["plain"], skipped: 3, warned: { length: 3 } });
   expect((await withinAt(store, "tasks", "retry", "a", "--skip-cautions")).code).toBe(2);
-  expect((await retry("--skip-warnings")).code).toBe(0);
-  expect(await failed()).toEqual([]);
+  expect((await retry("--skip-warnings")).code).toBe(1);
+  expect(await failed()).toEqual(["a", "b", "c"]);
 });
 
 test("resolve: the command shows the plan, and the tree shows the author", async () => {

@@ -89,7 +89,7 @@ test("tasks retry: by filter and by id, with another input, and never all by mis
   expect(jsonLines(again.stderr)).toMatchObject([{ code: "TASK_NOT_ENDED" }]);
   const many = await sandbox.etask("tasks", "retry", "--name", "test.fail", "--json");
   expect(jsonLines(many.stdout)).toEqual([
-    { retried: 2, skipped: 0, ids: ["f1", "f2"], more: false, dryRun: false },
+    { retried: 2, skipped: 0, ids: ["f1", "f2"], more: false, dryRun: false, warned: [] },
   ]);
   await runAll(sandbox, ["f1", "f2", "s1"]);
   const { stdout } = await sandbox.etask("tasks", "get", "f1");

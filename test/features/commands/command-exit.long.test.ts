@@ -88,7 +88,7 @@ test.concurrent.for(KINDS)("exit: that of a %s is recorded after its timeout", a
   const error = { ...EXIT, code: "ATTEMPT_TIMEOUT" };
   expect(await it.view()).toMatchObject({ state: "failed", error, attempts: [{ error }] });
   expect(await warnings()).toEqual([expect.stringContaining("etask tasks resolve x")]);
-  await it.app.tasks.resolve("x", { result: null });
+  await it.app.tasks.resolve("x", { result: null, force: true });
   expect(await it.view()).toMatchObject({ attempts: [{ error }] });
   await using keyless = await createApp({ store: it.storage.open(), logger: false });
   const sealed = await keyless.tasks.get("x");

@@ -103,7 +103,7 @@ test("lasting: an interrupted step is its workflow's finding, which a retry with
   await world.drive(second.stop());
   const keyless = await world.app();
   expect(await lasting(world, keyless)).toMatchObject([{ code: "outcome-unknown", task: "f" }]);
-  await world.drive(keyless.tasks.retry("f"));
+  await world.drive(keyless.tasks.retry("f", { force: true }));
   expect(await records(world)).toEqual([]);
 });
 

@@ -41,7 +41,7 @@ test("retry: skipWarnings leaves out the selected tasks whose plans warn", async
   expect((await served.app.tasks.failed()).items).toMatchObject([{ id: "risky" }]);
 });
 
-test("retry: only skipCautions leaves out a task with atMostOnce that threw", async () => {
+test("retry: only force retries a task with atMostOnce that threw", async () => {
   const run = (_: null) => Promise.reject(new Error("504 Gateway Timeout"));
   const payout = defineTask({ name: "payout", atMostOnce: true, run });
   await using served = await serveDashboard([payout]);
@@ -53,7 +53,9 @@ test("retry: only skipCautions leaves out a task with atMostOnce that threw", as
   const matching = { action: "retry", filter: { tab: "failed" } } as const;
   expect(await client.act({ ...selected, skipCautions: true })).toMatchObject(skipped);
   expect(await client.act({ ...matching, skipCautions: true })).toMatchObject(skipped);
-  expect(await client.act({ ...selected, skipWarnings: true })).toMatchObject({ ids: ["p"] });
+  expect(await client.act({ ...selected, skipWarnings: true })).toMatchObject({ ids: [] });
+  const forced = { ...selected, force: true, skipWarnings: true };
+  expect(await client.act(forced)).toMatchObject({ ids: ["p"] });
 });
 
 test("retry: skipWarnings leaves out an interrupted task with atMostOnce", async () => {

@@ -215,7 +215,7 @@ test("map inputs: a source that fails for good is a fact until a retry by hand",
     error: { message: "Nothing was done." },
   });
   expect(rows.done).toEqual([]);
-  expect(await world.drive((await handle.retry()).result())).toBe(2);
+  expect(await world.drive((await handle.retry({ force: true })).result())).toBe(2);
 });
 
 type End = (app: App, world: World) => unknown;

@@ -35,7 +35,7 @@ test.each([
       }),
     );
 
-    await world.drive(handle.retry());
+    await world.drive(handle.retry({ force: true }));
     await world.until(() => calls.length === 2);
     for (const { end } of calls) end.resolve("paid");
     expect(await world.drive(handle.result())).toBe("paid");

@@ -60,7 +60,7 @@ test("forget cancels a node's tasks wherever they wait, and no others", async ()
   expect(idsOf(items)).toEqual(idsOf(waiting));
   expect(await other.state()).toMatchObject({ state: "running", cancel: undefined });
   await tasks.wait("flow");
-  await tasks.retry("flow");
+  await tasks.retry("flow", { force: true });
   await until(async () => (await tasks.get("flow/work"))?.state === "pending");
   expect(idsOf((await tasks.list({ agent: "n", state: "pending" })).items)).toEqual(["flow/work"]);
 });

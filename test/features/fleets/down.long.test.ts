@@ -248,7 +248,7 @@ test.concurrent.each(["runs", "has just returned", "is long over"])(
     expect(plan).toMatchObject({ lateResults: [{ task: "a/once" }] });
     // Until its result is stored, the call may leave none.
     expect(plan.warnings).toHaveLength(plan.lateResults?.[0]?.pending ? 1 : 0);
-    await fleet.app.tasks.retry("a");
+    await fleet.app.tasks.retry("a", { force: true });
     if (when === "runs") await until(async () => (await fleet.keys("call/")).length > 0);
     finish();
     expect(await fleet.app.tasks.handle("a").result(WAIT)).toBe("formatted");
@@ -268,7 +268,7 @@ test.concurrent.each([{ from: "once" }, { input: { node: "a" } }])(
     expect(await fleet.app.tasks.retry("a", { ...options, dryRun: true })).not.toHaveProperty(
       "lateResults",
     );
-    await fleet.app.tasks.retry("a", options);
+    await fleet.app.tasks.retry("a", { ...options, force: true });
     (await fleet.begun(2)).end.resolve("again");
     expect(await fleet.app.tasks.handle("a").result(WAIT)).toBe("again");
   },
@@ -320,6 +320,6 @@ test.concurrent("resolving a task that has timed out warns while its call runs",
   const task = await fleet.app.tasks.enqueue("once", input, { id: "a", timeout: "5s" });
   await fleet.begun(1);
   await task.settle(WAIT);
-  const { warnings } = await fleet.app.tasks.resolve("a", { result: null });
+  const { warnings } = await fleet.app.tasks.resolve("a", { result: null, force: true });
   expect(warnings).toEqual([expect.stringContaining("The call of a still runs at node a")]);
 });

@@ -199,7 +199,7 @@ test("rule 6: with atMostOnce a call survives its worker, and fails if its agent
   await cluster.startAgent("n");
   expect(await cut?.settle(WAIT)).toMatchObject({ error: { code: "OUTCOME_UNKNOWN" } });
   expect(cluster.works).toHaveLength(2);
-  await cut?.retry();
+  await cut?.retry({ force: true });
   expect((await cluster.begun(3)).call.task).toBe(cut?.id);
 });
 

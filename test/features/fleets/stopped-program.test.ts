@@ -46,7 +46,7 @@ test("stopped program: a late exit is recorded, a retry warns, and a resolve kee
   expect(await node.view()).toMatchObject({ state: "cancelled", attempts: [{ error: EXIT }] });
   const { warnings } = await tasks.retry("x", { dryRun: true });
   expect(warnings).toEqual([expect.stringContaining("etask tasks resolve x --result")]);
-  await tasks.resolve("x", { result: "formatted" });
+  await tasks.resolve("x", { result: "formatted", force: true });
   const resolved = { state: "succeeded", error: undefined, attempts: [{ error: EXIT }] };
   expect(await node.view()).toMatchObject(resolved);
   // Plain output is stored only in `error`.

@@ -119,7 +119,9 @@ test("a retry that an old release has left half done is refused once a removal b
   await world.drive(app.tasks.wait("w"));
   // Before 0.5.0, a retry with another input began so.
   await world.store.commit([{ guards: [], writes: [put(removingKey("w"), encodeRecord({}))] }]);
-  const retry = await world.hold(stateWrite("w"), () => operator.tasks.retry("w", { input: 1 }));
+  const retry = await world.hold(stateWrite("w"), () =>
+    operator.tasks.retry("w", { input: 1, force: true }),
+  );
   const removal = await world.hold(deleting(taskKey("w", "spec")), () => app.tasks.remove("w"));
   await expect(retry.release()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
   expect([await removal.release(), await stateOf("w")]).toEqual([true, undefined]);

@@ -103,7 +103,11 @@ test.for([
   const hook = await hookOf(t.app, "a/order/ship");
   isFirst = false;
   if (way === "signalOrStart") await customer.signalOrStart(1, ordered, null, { id: "a" });
-  else await t.app.tasks.retry("a", way.endsWith("input") ? { input: 2 } : { from: "order" });
+  else
+    await t.app.tasks.retry("a", {
+      ...(way.endsWith("input") ? { input: 2 } : { from: "order" }),
+      force: true,
+    });
   await t.skip("3s");
   expect((await t.app.tasks.get(hook))?.state).toBe(expected.hook);
   expect(events).toEqual(expected.events);

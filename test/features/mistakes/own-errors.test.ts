@@ -106,7 +106,7 @@ test("catch: an unstorable result with an undo ends the workflow until it is res
   expect(await world.drive(handle.settle())).toMatchObject({ state: "failed", error });
   expect(did).toEqual(["released"]);
 
-  await world.drive(app.tasks.resolve(handle.id, { step: "charge", result: {} }));
+  await world.drive(app.tasks.resolve(handle.id, { step: "charge", result: {}, force: true }));
   expect(await world.drive(handle.result())).toBe("shipped");
   expect(did).toEqual(["released", "shipped"]);
 });

@@ -40,7 +40,7 @@ test("another input: a workflow that is retried with one begins anew", async () 
   const same = await handle.retry({ input: "old" });
   expect(await world.drive(same.settle())).toMatchObject({ state: "failed" });
   expect(ran.splice(0)).toEqual(["old1", "old", "old2", "old2"]);
-  const again = await handle.retry({ input: "new" });
+  const again = await handle.retry({ input: "new", force: true });
   expect(await world.drive(again.result())).toEqual(["new1", "new2"]);
   expect(ran).toEqual(["new1", "new", "new2"]);
   expect(await app.tasks.get("w")).toMatchObject({ generation: 3, input: "new" });
@@ -95,7 +95,11 @@ test("another input: a step that had failed gets what the handler gives it now",
   expect(ran.splice(0)).toEqual(["?", "undefined?"]);
   mended = true;
   const sent = "sent to High Street";
-  expect(await world.drive((await handle.retry()).result())).toEqual([sent, sent, "High Street"]);
+  expect(await world.drive((await handle.retry({ force: true })).result())).toEqual([
+    sent,
+    sent,
+    "High Street",
+  ]);
   expect(ran).toEqual(["High Street?", "High Street?"]);
 });
 

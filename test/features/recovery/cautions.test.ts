@@ -1,4 +1,4 @@
-/** The plan of a retry has a caution for work that may be done, and scripts decide about it. */
+/** The plan of a retry has a caution for work that may be done, which a person must force. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { defineTask } from "../../../src/index.ts";
@@ -37,7 +37,7 @@ const refused = (names: string) => [
   expect.stringContaining(`reruns ${names}, whose result was refused`),
 ];
 
-test("cautions: only skipCautions skips a task with atMostOnce that threw", async () => {
+test("cautions: a task with atMostOnce that threw is retried only by id and force", async () => {
   await using world = createWorld();
   const { paid, payout } = definePayout(world);
   const { app, planOf } = await started(world, [payout]);
@@ -47,7 +47,8 @@ test("cautions: only skipCautions skips a task with atMostOnce that threw", asyn
   expect(cautions?.[0]).toMatch(/etask tasks resolve p --result JSON$/);
   const report = await app.tasks.retryMany({ skipCautions: true });
   expect(report).toMatchObject({ retried: 0, skipped: 1, warned: [{ id: "p", cautions }] });
-  expect(await app.tasks.retryMany({ skipWarnings: true })).toMatchObject({ ids: ["p"] });
+  expect(await app.tasks.retryMany({ force: true })).toMatchObject({ ids: [] });
+  await app.tasks.retry("p", { force: true });
   await planOf("p");
   expect(paid).toEqual([1, 1]);
   await expect(app.tasks.retryMany({ skipCautions: "yes" as never })).rejects.toThrow(
@@ -74,7 +75,7 @@ test("cautions: stay if a retry is cancelled in time, and the task can be resolv
   const { app, planOf } = await started(world, [payout]);
   await payout.delay(1, { id: "p" });
   await planOf("p");
-  await app.tasks.retry("p", { in: "1h" });
+  await app.tasks.retry("p", { in: "1h", force: true });
   await app.tasks.cancel("p");
   expect((await planOf("p")).cautions).toEqual(begun("p"));
   await app.tasks.resolve("p", { result: null });

@@ -173,7 +173,7 @@ test("another input resets the streams, also of a task without steps", async () 
     const handle = await task.delay("a");
     await world.drive(handle.result());
     for (const input of ["b", "a", "a"]) {
-      await world.drive((await handle.retry({ input })).result());
+      await world.drive((await handle.retry({ input, force: true })).result());
       const chunks = [];
       for await (const chunk of handle.stream(text, { follow: false })) chunks.push(chunk);
       expect(chunks).toMatchObject([{ type: "chunk", value: input }]);
@@ -256,7 +256,7 @@ test("after another input, each attempt pays its budget until it has run a step"
   await app.createWorker().start();
   const handle = await call.delay(1);
   await world.drive(handle.result());
-  await handle.retry({ input: 400 });
+  await handle.retry({ input: 400, force: true });
   await world.clock.advance(20_000);
   expect(calls).toEqual([400, 400]);
 });

@@ -70,7 +70,9 @@ test("failures: of a map only what had failed runs again", async () => {
   expect(await world.drive(handle.settle())).toMatchObject(failed);
   expect(ran.splice(0)).toEqual([0, 1, 2, 3, 4, 10, 11, 12]);
   broken = false;
-  expect(await world.drive((await handle.retry()).result())).toEqual([0, 1, 2, 3, 4, 10, 11, 12]);
+  expect(await world.drive((await handle.retry({ force: true })).result())).toEqual([
+    0, 1, 2, 3, 4, 10, 11, 12,
+  ]);
   expect(ran).toEqual([1, 4, 10]);
 });
 

@@ -313,7 +313,7 @@ test.each([
   const task = await flow.delay(undefined);
   expect((await world.drive(task.settle())).state).toBe("failed");
   isBroken = false;
-  await world.drive(task.retry());
+  await world.drive(task.retry({ force: true }));
   await world.clock.advance(10_000);
   isDeployed = true;
   expect(await world.drive(task.result())).toBe(isDeployedFirst);

@@ -78,7 +78,7 @@ test.each(Object.entries(STARTS))(
     const handle = await order.delay("A", { id: "order-1" });
     for (const options of [{}, { from: "first" }, {}, { input: "B" }, { input: "A" }]) {
       await world.drive(handle.settle());
-      await world.drive(handle.retry(options));
+      await world.drive(handle.retry({ ...options, force: true }));
     }
     await world.drive(handle.settle());
     await world.drive(world.tasks.remove("order-1"));

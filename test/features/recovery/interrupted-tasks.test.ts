@@ -145,6 +145,9 @@ test.for([{ input: 2 }, { from: "first" }])(
     expect((await task.retry({ ...options, dryRun: true })).warnings).toEqual([
       ...interrupted("o/batch/payout"),
       expect.stringContaining('repeats o/batch/fee.00000, "fee", which has atMostOnce, has succ'),
+      ...("input" in options
+        ? [expect.stringContaining('repeats "first", "fee", "batch/fee"')]
+        : []),
     ]);
   },
 );

@@ -81,7 +81,7 @@ test.for<[string, StartsOver]>([
   await expect(t.until(task.result())).rejects.toThrow("again(input) in place of that step");
   expect(JSON.stringify(await t.app.tasks.why(task.id))).toContain("not return again() before");
   await t.restart({ tasks: [mailerOf(fix)] });
-  await t.app.tasks.retry(task.id);
+  await t.app.tasks.retry(task.id, { force: true });
   await t.until(task.result());
   expect(sent).toEqual(Array.from({ length: 1_003 }, (_, user) => user));
 });
@@ -105,7 +105,7 @@ test("misuse advice: a fix that starts over too early pauses", async () => {
   const task = await mailer.delay(0);
   await expect(t.until(task.result())).rejects.toThrow("two steps named");
   await t.restart({ tasks: [mailerOf(2)] });
-  await t.app.tasks.retry(task.id);
+  await t.app.tasks.retry(task.id, { force: true });
   await expect(t.skip("1m")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
   expect(sent).toEqual([0, 1, 2]);
 });

@@ -82,8 +82,9 @@ async function runAgain(world: World, way: Way, totalTimeout?: string) {
   const ends = way !== "again" && way !== "restart by the worker";
   if (ends) await world.drive(app.tasks.wait("w", { timeout: "5m" }));
   if (way === "retry") await world.drive(app.tasks.retry("w"));
-  if (way === "retry from") await world.drive(app.tasks.retry("w", { from: "list" }));
-  if (way === "retry with input") await world.drive(app.tasks.retry("w", { input: "b" }));
+  if (way === "retry from") await world.drive(app.tasks.retry("w", { from: "list", force: true }));
+  if (way === "retry with input")
+    await world.drive(app.tasks.retry("w", { input: "b", force: true }));
   if (way === "resolve") await world.drive(app.tasks.resolve("w", { step: "check", result: 1 }));
   if (way === "restart by the caller") await world.drive(signal());
   await app.createWorker({ queues: ["bank"] }).start();
@@ -231,7 +232,7 @@ test("a retry is one commit, so a refused one changes nothing", async () => {
   const store = new TroubledStore(world.storage.open());
   const caller = await world.app([order], { decorate: () => store });
   store.commits.length = 0;
-  await world.drive(caller.tasks.retry("w", { input: "b" }));
+  await world.drive(caller.tasks.retry("w", { input: "b", force: true }));
   expect(store.commits).toHaveLength(1);
   expect(await world.store.get("step/w#charge")).toBeDefined();
 });
@@ -255,8 +256,11 @@ test("a failed undo outlives the run that has started it, at any depth", async (
   await app.createWorker().start();
   const handle = await outer.delay("a", { id: "w" });
   await world.drive(handle.settle());
-  const retried = await handle.retry({ input: "b" });
-  expect(retried.warnings).toEqual([expect.stringContaining("w/middle/inner could not be undone")]);
+  const retried = await handle.retry({ input: "b", force: true });
+  expect(retried.warnings).toEqual([
+    expect.stringContaining("w/middle/inner could not be undone"),
+    expect.stringContaining('repeats "middle/inner/charge"'),
+  ]);
   expect(await world.drive(retried.result())).toBe(1);
   const { items: letters } = await app.tasks.failed();
   expect(letters.map(({ id }) => id)).toEqual(["w/middle/inner"]);

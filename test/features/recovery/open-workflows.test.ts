@@ -125,8 +125,8 @@ test("resolve: a whole workflow starts no undo below it", async () => {
   const { tasks, queues, soon } = await started((ctx) => ctx.run(pay), [pay]);
   await queues.pause("default");
   await expect(tasks.resolve("w", { result: 1 })).rejects.toThrow("tasks resolve w/pay");
-  await tasks.resolve("w/pay", { result: null });
-  expect((await tasks.resolve("w", { result: 1 })).warnings[0]).toContain("never run");
+  await tasks.resolve("w/pay", { result: null, force: true });
+  expect((await tasks.resolve("w", { result: 1, force: true })).warnings[0]).toContain("never run");
   await queues.resume("default");
   expect([(await soon())?.result, refund.calls]).toEqual([1, 0]);
 });

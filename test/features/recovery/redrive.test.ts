@@ -244,7 +244,13 @@ test("retryMany: retries what fits, once each, and says what was skipped", async
   await using world = createWorld();
   const { app, health, ids } = await withFailures(world, MIXED);
   const dry = await app.tasks.retryMany({ error: "TimeoutError", dryRun: true });
-  expect(dry).toEqual({ retried: 3, skipped: 0, ids: [ids[0], ids[2], ids[3]], more: false });
+  expect(dry).toEqual({
+    retried: 3,
+    skipped: 0,
+    ids: [ids[0], ids[2], ids[3]],
+    more: false,
+    warned: [],
+  });
   expect(await keysOf(world, "failed/")).toHaveLength(4);
   health.well = true;
   const first = await app.tasks.retryMany({ error: "TimeoutError", limit: 2 });
@@ -318,7 +324,7 @@ test("retryMany: with state those that ended like this, steps with the task they
   health.well = true;
   const change = { queue: "other" };
   const report = await app.tasks.retryMany({ state: "cancelled", change });
-  expect(report).toEqual({ retried: 1, skipped: 0, ids: ["off"], more: false });
+  expect(report).toEqual({ retried: 1, skipped: 0, ids: ["off"], more: false, warned: [] });
   expect(await world.drive(off.result())).toBe("off");
   expect(await app.tasks.get("off")).toMatchObject({ queue: "other", generation: 2 });
   expect(await late.state()).toMatchObject({ state: "scheduled", generation: 1 });

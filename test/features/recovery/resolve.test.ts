@@ -62,7 +62,7 @@ test.each(["function", "task"])("resolve: the undo of a %s gets the given result
   expect(await end()).toMatchObject({ error: { message: expect.stringContaining("ship") } });
   expect(refunds).toEqual(["ch_1"]);
   await expect(tasks.resolve("w", { step: "pay" })).rejects.toThrow("was undone");
-  expect((await tasks.resolve("w", { result: null })).warnings).toEqual([
+  expect((await tasks.resolve("w", { result: null, force: true })).warnings).toEqual([
     expect.stringContaining("undone: pay"),
   ]);
 });
@@ -87,7 +87,7 @@ test("resolve: undone steps run again, and the plan warns of the resolved one", 
     await ctx.step("vm", () => ++made, { undo: () => {} }),
     await ctx.step("install", fail, { undo: () => {} }),
   ]);
-  expect(await tasks.resolve("w", { step: "install", result: "ok" })).toMatchObject({
+  expect(await tasks.resolve("w", { step: "install", result: "ok", force: true })).toMatchObject({
     reruns: ["vm"],
     warnings: [expect.stringContaining("install")],
   });
@@ -118,7 +118,7 @@ test("resolve: the plan names the other failed tasks of a map, which run again",
     run: (n: number) => (ran.push(n) > 2 ? n : fail()),
   });
   const { tasks, end } = await failed((ctx) => ctx.map(upgrade, [0, 1]), [upgrade]);
-  const { warnings } = await tasks.resolve("w/upgrade.00001", { result: "dead" });
+  const { warnings } = await tasks.resolve("w/upgrade.00001", { result: "dead", force: true });
   expect(warnings).toEqual([expect.stringContaining("run again: w/upgrade.00000")]);
   expect([await end(), ran.sort()]).toMatchObject([{ result: [0, "dead"] }, [0, 0, 1]]);
 });

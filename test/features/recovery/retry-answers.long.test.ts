@@ -63,7 +63,7 @@ function createShop(world: World) {
       /** Returns the state once the workflow has ended or waits. */
       retry: async (options?: ManualRetryOptions) => {
         shop.isBankDown = false;
-        await task.retry(options);
+        await task.retry({ ...options, force: true });
         await rest();
         return (await task.state()).state;
       },
@@ -96,7 +96,7 @@ test("retry answers: the warning stays after a retry that has ignored it", async
   const { order, start } = createShop(world);
   const { task, plan, approve, end } = await start(order);
   await approve();
-  await task.retry();
+  await task.retry({ force: true });
   expect(await end()).toBe("failed");
   expect((await plan()).warnings).toEqual([keepsAnswer("approve", "quote")]);
 });
@@ -294,7 +294,10 @@ test("retry answers: rerun names a wait in a chunk", async () => {
     (ctx) => pay(ctx, 100).catch((error) => wait(ctx).then(() => Promise.reject(error))),
   );
   await approve("w/child.00000");
-  expect((await plan()).warnings).toEqual([keepsAnswer("child/approve", "child/pay")]);
+  expect((await plan()).warnings).toEqual([
+    expect.stringContaining('after "child/pay" had failed'),
+    keepsAnswer("child/approve", "child/pay"),
+  ]);
   const { reruns, warnings } = await plan({ rerun: ["child/approve"] });
   expect([reruns, warnings]).toEqual([["child", "child/pay", "child/approve"], []]);
   await retry({ rerun: ["child/approve"] });
@@ -337,7 +340,7 @@ test("retry answers: a resolve warns too, and takes rerun", async () => {
   const options = { step: "pay", result: null };
   const { warnings } = await app.tasks.resolve("w", { ...options, dryRun: true });
   expect(warnings).toContainEqual(keepsAnswer("approve", "quote"));
-  await app.tasks.resolve("w", { ...options, rerun: ["approve"] });
+  await app.tasks.resolve("w", { ...options, rerun: ["approve"], force: true });
   await rest();
   expect((await task.state()).state).toBe("scheduled");
   expect(await approve()).toBe("succeeded");

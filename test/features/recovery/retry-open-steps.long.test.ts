@@ -113,7 +113,7 @@ test("open steps: a child that runs again after a failure with a response", asyn
   );
   await world.drive(task.settle());
   tasks.broken.clear();
-  await task.retry();
+  await task.retry({ force: true });
   await cancel();
   await plan("w/slow");
 });
@@ -125,7 +125,7 @@ test.for([0, 120_000])("open steps: a retry %i ms after the end follows its plan
   await cancel();
   await world.drive(task.settle());
   if (ms > 0) await pass(ms);
-  const { warnings } = await task.retry({ rerun: ["tenant/install"] });
+  const { warnings } = await task.retry({ rerun: ["tenant/install"], force: true });
   expect(warnings).toContainEqual(
     expect.stringContaining("reruns w/tenant/once, which has atMost"),
   );

@@ -149,8 +149,8 @@ test("a new round, a forgotten step, another input and a reused id give new keys
   await start();
   for (const act of [
     () => order.delay(1, { id: "o" }),
-    () => app.tasks.retry("o", { from: "inner" }),
-    () => app.tasks.retry("o", { input: 3 }),
+    () => app.tasks.retry("o", { from: "inner", force: true }),
+    () => app.tasks.retry("o", { input: 3, force: true }),
     () => app.tasks.remove("o").then(() => order.delay(1, { id: "o" })),
   ]) {
     await world.drive<unknown>(act());

@@ -84,7 +84,7 @@ test.each([25, 300])("the Beat finishes the removal of %i steps", async (count) 
 
 test.each<[string, (app: App) => Promise<unknown>]>([
   ["retry", ({ tasks }) => tasks.retry("w")],
-  ["retry with another input", ({ tasks }) => tasks.retry("w", { input: 1 })],
+  ["retry with another input", ({ tasks }) => tasks.retry("w", { input: 1, force: true })],
   ["resolve", ({ tasks }) => tasks.resolve("w", { result: 1 })],
 ])("a %s is refused if the removal begins just before its commit", async (_, revive) => {
   await using world = createWorld();

@@ -157,7 +157,7 @@ test("a manual retry resets the children that it forgets, and keeps the others",
   });
   expect(summary(await world.drive(reading))).toEqual(["a", "old", "g1", "g2"]);
   words = "new";
-  await world.drive(handle.retry({ from: "b" }));
+  await world.drive(handle.retry({ from: "b", force: true }));
   expect(await end()).toEqual(["a", "new"]);
 });
 

@@ -53,7 +53,7 @@ test("no undo: a finished undo stays, and an interrupted one is in doubt", async
   ]);
   const { warnings } = await app.tasks.retry(handle.id, { dryRun: true });
   expect(warnings).toEqual([expect.stringContaining('The undo of "charge" is in doubt')]);
-  await world.drive(handle.retry());
+  await world.drive(handle.retry({ force: true }));
   await order.wake();
   expect(await order.end()).toEqual({ state: "succeeded" });
   expect(order.done).toEqual(["seat", "ship", "undo ship", "ship"]);

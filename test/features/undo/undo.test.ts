@@ -88,7 +88,7 @@ test("undo: a failure undoes functions and tasks in reverse order, and a retry r
   );
   expect(await t.why()).toContain("Undone: card, job, room");
   isBroken = false;
-  await t.task.retry();
+  await t.task.retry({ force: true });
   expect(await t.end()).toEqual({ state: "succeeded", result: "shipped" });
   expect(t.did).toEqual(["room", "job 5"]);
   expect(new Set(ids).size).toBe(2);

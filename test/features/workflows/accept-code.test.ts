@@ -208,5 +208,8 @@ test("retry: the plan warns if it repeats a step whose undo was skipped", async 
   const skipped = [expect.stringContaining('"charge", whose undo was skipped')];
   expect(await warningsOf({})).toEqual([]);
   expect(await warningsOf({ from: "load" })).toEqual(skipped);
-  expect(await warningsOf({ input: 1 })).toEqual(skipped);
+  expect(await warningsOf({ input: 1 })).toEqual([
+    ...skipped,
+    expect.stringContaining("With another input"),
+  ]);
 });

@@ -194,7 +194,7 @@ test("changed code: nobody is alarmed when a retry needs no refund any more", as
   const handle = await order.delay({});
   expect(await world.drive(handle.settle())).toMatchObject({ state: "failed" });
   isOpen = true;
-  await world.drive(handle.retry());
+  await world.drive(handle.retry({ force: true }));
   expect(await world.drive(handle.settle())).toEqual({ state: "succeeded" });
   expect(Math.max(...held)).toBeLessThan(100);
   expect(events.seen).toEqual([]);

@@ -273,7 +273,7 @@ test("divergence: a manual retry may take another path, but not rename a kept st
     });
   await using order = await deployed(inOrder("charge", apologizing));
   order.deploy(inOrder("pay", "ship"));
-  await order.world.drive(order.handle.retry());
+  await order.world.drive(order.handle.retry({ force: true }));
   await order.world.clock.advance("10s");
   expect((await order.why())?.text).toMatch(/step "pay" where .* step "charge"/);
   order.deploy(inOrder("charge", beside(inOrder("ship"), inOrder("log")), "mail"));
@@ -292,7 +292,7 @@ test.each<[string, Code, string[], object[]]>([
     await using order = await deployed(inOrder(reserve, "charge", refusing));
     order.done.length = 0;
     order.deploy(inOrder(reserve, pay, "ship"));
-    await order.world.drive(order.handle.retry());
+    await order.world.drive(order.handle.retry({ force: true }));
     expect(await order.end()).toEqual(SUCCEEDED);
     expect(order.done).toEqual(["reserve", ...work, "ship"]);
     expect(events.seen).toMatchObject(warnings);

@@ -271,7 +271,7 @@ test("formerly: rerun repeats a stale step, and keeps the later ones without a p
   const renamed = [named("undoable", "reserve", "hold"), named("step", "print", "label")];
   order.deploy(inOrder(...renamed, "note", "ship"));
   order.done.length = 0;
-  await order.world.drive(order.handle.retry({ rerun: ["label"] }));
+  await order.world.drive(order.handle.retry({ rerun: ["label"], force: true }));
   await order.world.clock.advance("10s");
   expect(order.done).toEqual(["reserve", "print", "ship"]);
 });

@@ -204,7 +204,7 @@ test.each([
   const task = await flow.delay(undefined);
   expect(await world.drive(task.settle())).toMatchObject({ state: "failed" });
   isBroken = false;
-  await task.retry();
+  await task.retry({ force: true });
   await world.drive(task.result());
   expect(calls).toEqual(expected);
 });

@@ -68,7 +68,7 @@ describe.each(["1h", 0] as const)("named races, with awake %s", (awake) => {
     await task.signal(paid, 100);
     await world.drive(task.settle());
     isBroken = false;
-    await task.retry();
+    await task.retry({ force: true });
     expect(await world.drive(task.result())).toEqual(["kept", 100]);
   });
 

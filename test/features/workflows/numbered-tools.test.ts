@@ -63,7 +63,7 @@ test.each([
   const { warnings } = await loop.tasks.retry("f", { rerun: [name], dryRun: true });
   const ofSeveral = warnings.filter((text) => /stands for 3 steps.*--rerun 'send#1'/.test(text));
   expect(ofSeveral).toHaveLength(repeated.length > 1 ? 1 : 0);
-  await loop.tasks.retry("f", { rerun: [name] });
+  await loop.tasks.retry("f", { rerun: [name], force: true });
   expect(await loop.end()).toBeUndefined();
   expect(loop.sent.slice(5)).toEqual(repeated);
 });

@@ -45,7 +45,7 @@ async function start(run: (ctx: TaskContext, kit: Kit) => unknown) {
   };
   const retry = async (how: ManualRetryOptions = {}) => {
     kit.version += 1;
-    await world.drive(handle.retry(how));
+    await world.drive(handle.retry({ ...how, force: true }));
     return end();
   };
   const dispose = world[Symbol.asyncDispose];

@@ -68,7 +68,7 @@ test.each(["again", "retry", "remove"])("saved reads: no old success after %s", 
   const { producer } = await startWorker(world, [child, parent]);
   await parent.delay(0, { id: "t" });
   await world.clock.advance(25_000);
-  if (how === "retry") await world.drive(producer.tasks.retry("t", { from: "child" }));
+  if (how === "retry") await world.drive(producer.tasks.retry("t", { from: "child", force: true }));
   if (how === "remove") {
     await world.drive(producer.tasks.remove("t"));
     await parent.delay(0, { id: "t" });

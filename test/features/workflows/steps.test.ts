@@ -177,7 +177,7 @@ test("steps: what fails is a fact that the handler may catch", async () => {
   expect(end).toMatchObject({ state: "failed", error: { name: "StepFailedError" } });
   expect(refunded).toEqual(Array(2).fill("declines o1/declines no money"));
   expect(declined).toBe(1);
-  await world.drive(handle.retry());
+  await world.drive(handle.retry({ force: true }));
   await world.drive(handle.settle());
   expect(declined).toBe(2);
 });

@@ -26,6 +26,11 @@ const BREAKS: Readonly<Record<string, string>> = {
   "queues.configure": "`app.queues.set`",
 };
 
+/** The examples that now stop with an error code, each with its upgrade step. */
+const BROKEN_EXAMPLES: Readonly<Record<string, { code: string; step: string }>> = {
+  "run-again.ts": { code: "RETRY_REFUSED", step: "`force: true`" },
+};
+
 let pages: Page[];
 let project: Project;
 
@@ -72,8 +77,9 @@ test.each(Object.entries(SAYS))("previous release: its example %s runs", async (
   await using folder = await openFolder();
   const env = { ETASK_STORE: `embedded:${folder.path}` };
   const { code, said } = await run(["tsx", `examples/${name}`], project.folder, env);
-  expect(code, said).toBe(0);
-  expect(said).toMatch(new RegExp(says, "m"));
+  const broken = BROKEN_EXAMPLES[name];
+  expect(code, said).toBe(broken ? 1 : 0);
+  expect(said).toMatch(broken?.code ?? new RegExp(says, "m"));
 });
 
 test("previous release: its commands and inline code break only as listed", SESSION, async () => {
@@ -85,5 +91,8 @@ test("previous release: its commands and inline code break only as listed", SESS
 test("previous release: each break has its upgrade step", () => {
   const [, section = ""] = textOf("CHANGELOG.md").split(`### Upgrading from ${PREVIOUS_RELEASE}`);
   const [steps = ""] = section.split(/^#/m);
-  expect(Object.values(BREAKS).filter((step) => !steps.includes(step))).toEqual([]);
+  const ofExamples = Object.values(BROKEN_EXAMPLES).map(({ step }) => step);
+  expect([...Object.values(BREAKS), ...ofExamples].filter((step) => !steps.includes(step))).toEqual(
+    [],
+  );
 });
