@@ -21,7 +21,7 @@ test("refusal: operations and actions refuse, skip and force alike", async () =>
   expect(await client.act({ action: "retry", tasks })).toMatchObject({ done: 0, refused: tasks });
   const skipping = { action: "retry", tasks, force: true, skipCautions: true } as const;
   expect(await client.act(skipping)).toMatchObject({ done: 0, cautioned: tasks });
-  const { groups } = await client.ask("errors", {});
+  const { groups } = await client.get("errors", {});
   expect(groups).toHaveLength(2);
   for (const { key: group } of groups) {
     const acted = await client.act({ action: "retryGroup", group });

@@ -108,7 +108,7 @@ test("refusal: a filter skips and names such tasks, and force includes only warn
 
 test("refusal: a filter does not force a warning about work that may be done", async () => {
   await using world = createWorld();
-  const run = () => world.clock.sleep(2_000);
+  const run = (_: unknown, { signal }: TaskContext) => world.clock.sleep(2_000, signal);
   const slow = defineTask({ name: "slow", atMostOnce: true, timeout: "1s", run });
   const parent = flow((ctx) => ctx.run(slow, undefined));
   const { tasks } = await failed(world, ["slow", "flow"], () => [slow, parent]);
@@ -156,6 +156,20 @@ test("followers: work after a timeout counts only if the retry repeats the wait"
     'keeps "mail", which ran after "approve" had timed out',
   );
   await tasks.retry("flow");
+});
+
+test("followers: are remembered if the wait times out again", async () => {
+  await using world = createWorld();
+  const approval = ({ mail }: Shop) =>
+    flow(async (ctx) => {
+      const answer = await ctx.waitFor({ name: "approve" }, { timeout: "1s" });
+      await ctx.run(mail, answer ? "approved" : "expired");
+      if (!answer) throw new Error("No answer.");
+    });
+  const { tasks, settle } = await failed(world, ["flow"], (shop) => [approval(shop)]);
+  await tasks.retry("flow", { rerun: ["approve"], force: true });
+  await settle();
+  await expect(tasks.retry("flow", { rerun: ["approve"] })).rejects.toThrow('keeps "mail"');
 });
 
 test("followers: work after a failure that stays needs no force", async () => {

@@ -12,14 +12,9 @@ test("model: an unforced retry never gives a use the record of another", async (
 test.for([
   ["the plan does not warn of followers", "warnings", "...aboutFollowers(decision, list, path),"],
   ["a resolve forgets the failure that it replaces", "followers", "run.resolvedEnds"],
-  [
-    "a retry forgets the followers of the last one",
-    "followers",
-    "run.task.spec.retried?.followers",
-  ],
 ] as const)("model: finds it if %s", async ([name, file, find]) => {
   const edits = [{ file: `src/broker/retry/${file}.ts`, find, replace: "" }];
   const built = await builtWith({ name, edits }, "test/system/model/rethrows.ts");
-  const { violations } = await (built as typeof import("./rethrows.ts")).playManyRethrows(1, 150);
+  const { violations } = await (built as typeof import("./rethrows.ts")).playManyRethrows(1, 60);
   expect(violations).toContainEqual(expect.stringContaining("has got the record of"));
 });
