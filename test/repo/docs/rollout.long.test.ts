@@ -153,7 +153,7 @@ test.concurrent.each(["still runs", "is gone"])(
     await racks.cancel("one");
     await racks.start("two", ["a2", "b1"]);
     await racks.postponed();
-    await racks.app.tasks.retry("one");
+    await racks.app.tasks.retry("one", { force: true });
     await racks.finish("one");
     await racks.finish("two");
     expect(racks.reboots.toSorted()).toEqual(["a1", "a2", "b1"]);

@@ -180,7 +180,7 @@ test("requests: a refused one becomes a failed task, and holds up no other", asy
   const { items } = await app.tasks.list({ state: "failed" });
   const codes = ["ID_TAKEN", "INVALID_OPTIONS", "INVALID_OPTIONS", "TASK_NOT_FOUND"];
   expect(items.map(({ error }) => error?.code).sort()).toEqual(codes);
-  expect(await (await app.tasks.handle(bad).retry()).result()).toBe(1);
+  expect(await (await app.tasks.handle(bad).retry({ force: true })).result()).toBe(1);
 });
 
 test("requests: SQL raises what it can check, and knows the options of delay", async () => {

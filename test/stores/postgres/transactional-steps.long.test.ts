@@ -360,7 +360,7 @@ describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => 
       [{ from: "book" }, 2],
       [{ input: 1 }, 3],
     ] as const) {
-      await shop.app.tasks.retry("f", options);
+      await shop.app.tasks.retry("f", { ...options, force: true });
       await expect(shop.result()).rejects.toThrow("no");
       expect(await booked()).toBe(count);
     }

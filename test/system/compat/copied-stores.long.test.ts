@@ -144,7 +144,7 @@ const STORES: Readonly<Record<string, Stored>> = {
     write: workflowsOf("4a27ab9f"),
     options: (did) => defineHalfWay070(etask, { did, isRepaired: true }),
     async act(app) {
-      await app.tasks.retry("order");
+      await app.tasks.retry("order", { force: true });
       await app.tasks.handle("trip/trip/trip").settle();
       for (const name of ["declared", "edited"]) {
         expect(await app.schedules.get(name)).toMatchObject({ cron: "0 4 15 * *" });

@@ -44,7 +44,7 @@ test("stored by 0.7.0: an interrupted undo is in doubt, and a retry keeps its st
     ["charge", "UndoInDoubt"],
     ["seat", "UndoSkipped"],
   ]);
-  await world.drive(app.tasks.retry("order"));
+  await world.drive(app.tasks.retry("order", { force: true }));
   await left.workFor("1m");
   expect(left.effectsOf("order").slice(-3)).toEqual(["upgrade", "order does ship", "order ends"]);
 });

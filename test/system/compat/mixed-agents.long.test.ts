@@ -143,7 +143,7 @@ test.each(["old", "new"] as const)(
     await handle.cancel({ grace: 0 });
     await handle.settle(WAIT);
     using calls = vi.spyOn(AgentConnection.prototype, "call");
-    await handle.retry({ input: {} });
+    await handle.retry({ input: {}, force: true });
     const stream = await vi.waitUntil(() => calls.mock.results[0]?.value, { timeout: HANG_MS });
     // The agent has said that the call waits.
     await vi.waitUntil(() => stream.readableDidRead, { timeout: HANG_MS });
