@@ -133,7 +133,7 @@ export async function playRethrows(seed: number): Promise<Rethrows> {
     const call = resolves
       ? app.tasks.resolve(id, { ...options, step: name, result: label })
       : app.tasks.retry(id, options);
-    const error = await world.drive(call).then(() => undefined, codeOf);
+    const error = await world.drive<unknown>(call).then(() => undefined, codeOf);
     report.push(`${resolves ? "resolve" : "retry"} ${JSON.stringify(options)}: ${error ?? "done"}`);
     if (error === "RETRY_REFUSED") result.refused += 1;
     if (error) {
