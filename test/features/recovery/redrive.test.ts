@@ -255,7 +255,14 @@ test("retryMany: retries what fits, once each, and says what was skipped", async
   health.well = true;
   const first = await app.tasks.retryMany({ error: "TimeoutError", limit: 2 });
   const cursor = expect.stringMatching(/^\d+\/failed\//);
-  expect(first).toEqual({ retried: 2, skipped: 0, ids: [ids[0], ids[2]], more: true, cursor });
+  expect(first).toEqual({
+    retried: 2,
+    skipped: 0,
+    ids: [ids[0], ids[2]],
+    more: true,
+    cursor,
+    warned: [],
+  });
   const rest = await app.tasks.retryMany({ change: { queue: "other", input: { error: "new" } } });
   expect(rest.ids).toEqual([ids[1], ids[3]]);
   const results = await world.drive(Promise.all(ids.map((id) => app.tasks.handle(id).result())));
