@@ -113,7 +113,7 @@ const SUMMARY_LENGTH_MAX = 500;
  * "fetch failed" from another. If none has a code, a failed step keeps the name of its error.
  */
 export function failureSummary(failure: TaskFailure): TaskFailure {
-  const { name, code, message, cause, noAlert, encoded } = failure;
+  const { name, code, message, cause, noAlert, resultShape, encoded } = failure;
   const inner = firstCoded(cause) ?? (code === "STEP_FAILED" && cause && insideSteps(cause));
   const isFinal = (code !== "FINAL_ERROR" && isCodeInsideFinal(failure)) || failure.isFinal;
   return {
@@ -126,6 +126,7 @@ export function failureSummary(failure: TaskFailure): TaskFailure {
       cause: { name: inner.name, message: "", ...(inner.code && { code: inner.code }) },
     }),
     ...(isFinal !== undefined && { isFinal }),
+    ...(resultShape && { resultShape }),
     ...(encoded !== undefined && { encoded }),
   };
 }

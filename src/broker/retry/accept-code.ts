@@ -90,7 +90,7 @@ export async function planAcceptance(
   // The stored divergence counts only if the last attempt wrote it, which `takenAt` shows.
   const mismatch = diverged?.takenAt === state?.takenAt ? diverged : undefined;
   // Only a different path through the steps can be accepted, not a changed type or `ctx.since`.
-  if (mismatch?.is !== "path") throw new InvalidOptionsError(retryRefusal(id, mismatch));
+  if (mismatch?.is !== "path") throw new InvalidOptionsError(refusalOf(id, mismatch));
   const divergence = divergenceIn(mismatch);
   if (ifDivergence && !isDeepStrictEqual(ifDivergence, divergence)) {
     throw new ChangedSinceError(
@@ -129,7 +129,7 @@ function beingReplayed(id: string): TaskRunningError {
 }
 
 /** The message for a divergence that is missing, or of a kind that cannot be accepted. */
-function retryRefusal(id: string, mismatch: Exclude<DivergenceFacts, PathDivergence> | undefined) {
+function refusalOf(id: string, mismatch: Exclude<DivergenceFacts, PathDivergence> | undefined) {
   if (!mismatch) {
     return (
       `Task ${id} needs another replay first: its code was just accepted, or an older etask has ` +

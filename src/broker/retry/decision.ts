@@ -293,7 +293,8 @@ function chooseFailures(
   const isFatal = (failure: Failure) => wasFatal(run, failure.key, failure.generation);
   const built = builtUpon(run);
   const isNamed = ({ key }: Failure) => isSelected(run, key, rerun);
-  const kept = current.filter((each) => built.has(each.key) && !isFatal(each) && !isNamed(each));
+  const isHandled = ({ key }: Failure) => built.has(key) || hasUnreadResult(run, key);
+  const kept = current.filter((each) => isHandled(each) && !isFatal(each) && !isNamed(each));
   const keptFailures = kept.map(({ key }) => key);
   const getsFurther = run.wasStopped || current.some(isFatal) || hasNewResult(run, endedGeneration);
   const hasCallerChosen = from !== undefined || namedWaits.length > 0 || failures.some(isNamed);
@@ -311,9 +312,16 @@ function chooseFailures(
   const retryWithoutList = new ManualRetry(generation, records, tasks, fatal);
   const fallback = kept
     .filter((each) => isRerunBy(retryWithoutList, each) && !stillBuiltUpon.has(each.key))
-    .map(({ key }) => key);
+    .map(({ key }) => key)
+    .filter((key) => !hasUnreadResult(run, key));
   if (rerunAnyway.length > 0 && fallback.length === 0) return { keptFailures, fallback: undefined };
   return { keptFailures: keptFailures.filter((key) => !fallback.includes(key)), fallback };
+}
+
+/** Whether a step's work is done, and only its result was refused. Reading that is fatal. */
+function hasUnreadResult({ records, tasks }: EndedRun, key: string): boolean {
+  const { error } = tasks.get(key)?.state ?? records.get(key)?.record ?? {};
+  return error?.resultShape !== undefined;
 }
 
 /** Whether a step has got a result since the workflow ended, as when a person resolves it. */

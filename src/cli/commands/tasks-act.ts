@@ -47,7 +47,7 @@ that wait in a backoff are tried now.
 With ids, the plan is printed first: the steps that run again, those that are kept, warnings, and
 cautions about work that may be done already. --dry-run prints only the plan. If it has warnings or
 cautions, a terminal asks, and a script is refused. With filters, such tasks are skipped and named,
-and the exit code is 1, unless --skip-warnings and --skip-cautions say that you expect this. Work
+and the exit code is 1, unless --skip-warnings or --skip-cautions says that you expect this. Work
 that may be done already can be forced only by id.
 
 A loop numbers its steps: send, send#2, send#3. "--from send" starts at the first use.

@@ -17,8 +17,8 @@ import {
   payloadOf,
 } from "../../base/values/payload.ts";
 import { noteRefusedResult } from "../failure.ts";
+import { LostGetterCollector, type LostGetterList } from "../records/lost-getters.ts";
 import type { SpecRecord } from "../records/records.ts";
-import { type LostGetterList, LostGetters } from "../steps/lost-getters.ts";
 
 /** The payloads that stay limited to 1 MiB even if `payloadBytesMax` is higher. */
 export type Bounded = "signals" | "callbacks" | "chunks" | "agents";
@@ -59,9 +59,9 @@ export function stepResultOf(
   bytesMax: BytesMax,
   of: string = task,
 ): StepResult {
-  let lost: LostGetters | undefined;
+  let lost: LostGetterCollector | undefined;
   const check: InstanceCheck = (instance, rules, at) => {
-    lost ??= new LostGetters();
+    lost ??= new LostGetterCollector();
     lost.add(instance, at);
     // The handler may pass the result on, where nothing stops a reader.
     checkGetters(instance, rules);

@@ -34,7 +34,7 @@ test("tasks retry: a filter names its skips, and exits with 1 unless it asked fo
   expect(first).toMatchObject({ code: 1, stdout: "plain" });
   for (const id of ["order", "payout"]) expect(first.stderr).toContain(`${id} skipped: `);
   expect(await retry("--json")).toMatchObject({ code: 1 });
-  expect(await retry("--skip-warnings")).toMatchObject({ code: 1, stdout: "" });
+  expect(await retry("--skip-warnings")).toMatchObject({ code: 0, stdout: "" });
   const skips = ["--skip-warnings", "--skip-cautions"];
   expect(await retry(...skips, "--yes")).toMatchObject({ code: 0, stdout: "" });
   expect(await retry("--yes")).toMatchObject({ code: 1, stdout: "order" });

@@ -69,6 +69,16 @@ test.each(UNSTORABLE)("result: %s does no harm while it is unread", async (_, ch
   expect(await order.outcome()).toMatchObject({ ...SHIPPED, did: [] });
 });
 
+test.each(UNSTORABLE)("result: a retry does not repeat the step of %s", async (_, charge) => {
+  await using order = await paid(async (ctx) => {
+    await charge(ctx);
+    await ctx.step("ship", () => Promise.reject(new FinalError("Closed.")));
+  });
+  const plan = await order.world.drive(order.handle.retry({ dryRun: true }));
+  expect(plan).toMatchObject({ reruns: ["reserve", "ship"], keeps: ["card"] });
+  expect(plan.cautions).toBeUndefined();
+});
+
 test.each(UNSTORABLE)("result: reading %s fails past a catch", async (_, charge) => {
   await using order = await paid(async (ctx, note) => {
     try {
@@ -182,7 +192,7 @@ test.each<[string, (user: User, ctx: TaskContext) => unknown, unknown]>([
   ["an input", async (user, ctx) => Object(await ctx.run(echo, user)).email, "anna@example.com"],
   ["a restored class", (user) => Object.assign(new User(), user).isBlocked, true],
   ["a restored prototype", (user) => Object.setPrototypeOf(user, User.prototype).isBlocked, true],
-  ["an assigned value", (user) => Object.assign(user, { isBlocked: "no" }).isBlocked, "no"],
+  ["an assigned value", (user) => Object.assign(user, { isBlocked: false }).isBlocked, false],
 ])("getter: %s stays allowed", async (_, use, result) => {
   await using order = await paid(async (ctx) => use(await load(ctx), ctx));
   expect(await order.outcome()).toMatchObject({ state: "succeeded", result });

@@ -32,7 +32,7 @@ test.each<[string, Code]>([
   ["forEach with children", async ({ child }) => ["a", "b"].forEach(async (it) => await child(it))],
   ["a map without await", async ({ map }) => void map("a")],
   ["a step with only a catch", async ({ step }) => void step("a").catch(() => {})],
-  ["again()", async ({ step }) => step("a").catch(() => {}) && again(undefined)],
+  ["again()", async ({ step }) => [step("a").catch(() => {}), again(undefined)][1]],
 ])("unawaited: %s pauses the workflow until a deploy awaits it", async (_, notify) => {
   const paid =
     (rest: Code): Code =>
@@ -50,9 +50,10 @@ test.each<[string, Code]>([
 });
 
 test("unawaited: a snooze may leave a step for the next call", async () => {
-  await using order = await deployed(async ({ ctx, step }) => {
+  let calls = 0;
+  await using order = await deployed(async ({ step }) => {
     const mailing = Promise.all([step("mail")]);
-    return ctx.snoozes === 0 ? snooze("1s") : void (await mailing);
+    return ++calls === 1 ? snooze("1s") : void (await mailing);
   });
   expect(await order.end()).toEqual({ state: "succeeded" });
   expect(order.done).toEqual(["mail"]);

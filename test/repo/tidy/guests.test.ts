@@ -58,6 +58,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/compiler",
     "define/enqueuer",
     "define/input",
+    "define/replay",
     "define/limit-options",
     "define/retry-warning",
     "define/run-task",

@@ -10,7 +10,7 @@
 import { copyJson } from "../../../base/values/json.ts";
 import { StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
-import { withLostGetters } from "../../../task/steps/lost-getters.ts";
+import { withLostGetters } from "../../../task/records/lost-getters.ts";
 import { lostGetter, pausing } from "./misuse.ts";
 import { hadGoneOn, hadPassedMistake } from "./own-errors.ts";
 import type { PausableWorkflow } from "./pause.ts";

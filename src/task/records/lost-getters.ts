@@ -17,7 +17,7 @@ const RADIX = 36;
 const OBJECTS_MAX = 100_000;
 
 /** Collects the list while a result is copied. */
-export class LostGetters {
+export class LostGetterCollector {
   readonly #names: string[][] = [];
   readonly #classes: number[] = [];
 
