@@ -90,7 +90,9 @@ test.each(UNSTORABLE)("result: reading %s fails past a catch", async (_, charge)
   const error = { code: "STEP_FAILED", step: "card" };
   expect(await order.outcome()).toMatchObject({ state: "failed", error, did: ["released"] });
   const { world, app, handle } = order;
-  await world.drive(app.tasks.resolve(handle.id, { step: "card", result: { ok: "paid" } }));
+  await world.drive(
+    app.tasks.resolve(handle.id, { step: "card", result: { ok: "paid" }, force: true }),
+  );
   expect(await order.outcome()).toMatchObject({ result: "paid", did: ["released"] });
 });
 
