@@ -29,7 +29,6 @@ import { removingKey } from "../../task/keys/step-keys.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
-import { ENQUEUE_OBSERVER } from "./enqueue-observer.ts";
 import { hasGivenId } from "./spec.ts";
 
 /** The Beat creates the admission key while the store is nearly full. */
@@ -181,7 +180,6 @@ export class EnqueuedTally {
 
   /** Counts one task, if the event has listeners. */
   add({ name, queue }: SpecRecord, { created }: EnqueueReceipt): void {
-    ENQUEUE_OBSERVER.getStore()?.(name, created);
     if (!hasListeners("etask:task:enqueued")) return;
     const how = created ? "created" : "joined";
     const before = this.#group;

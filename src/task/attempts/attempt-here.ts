@@ -7,15 +7,21 @@ import { processWide } from "../../base/process/process-wide.ts";
 import { hookAtOrAbove } from "../keys/hook-names.ts";
 import type { Attempt } from "./attempt.ts";
 
+/** What the async context of a handler holds. */
+export interface HandlerHere {
+  /** `undefined` in a dry replay. */
+  readonly attempt: Attempt | undefined;
+}
+
 /** The async context of handlers. Before Node 24, only some of them get one. */
-export const handlers: AsyncLocalStorage<Attempt | undefined> = new AsyncLocalStorage();
+export const handlers: AsyncLocalStorage<HandlerHere | undefined> = new AsyncLocalStorage();
 
 /** In an isolated thread or process, which runs one task at a time: that task. */
 export const isolatedTask: { id?: string } = processWide("isolated-task", () => ({}));
 
 /** The id of the task to which the running code belongs, if that is known. It may have ended. */
 export function callingTask(): string | undefined {
-  return handlers.getStore()?.id ?? isolatedTask.id;
+  return handlers.getStore()?.attempt?.id ?? isolatedTask.id;
 }
 
 /** The id of the hook to which the running code belongs, also through a child task of the hook. */

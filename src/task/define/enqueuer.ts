@@ -4,6 +4,7 @@
  */
 import { EtaskError, messageOf } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
+import { type HandlerHere, handlers } from "../attempts/attempt-here.ts";
 import type { ParentRecord } from "../records/records.ts";
 import type { FieldAsKey, ResolvedClaim } from "./claim.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
@@ -66,6 +67,18 @@ export interface Enqueuer {
   ): Promise<EnqueuedCount>;
   /** A handle of a task that was enqueued earlier or elsewhere. */
   handle(id: string): TaskHandle;
+}
+
+/** The async context of a handler that may be replayed. */
+export interface ReplayableHere extends HandlerHere {
+  /** Wraps `direct`, unless the running code belongs to a step or has outlived its attempt. */
+  enqueuerFor(direct: Enqueuer): Enqueuer;
+}
+
+/** The enqueuer for the running code: `direct`, or one that keeps a replay from repeating calls. */
+export function enqueuerHere(direct: Enqueuer): Enqueuer {
+  const here: Partial<ReplayableHere> | undefined = handlers.getStore();
+  return here?.enqueuerFor?.(direct) ?? direct;
 }
 
 /** The id belongs to a task of another name. */

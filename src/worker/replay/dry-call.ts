@@ -25,7 +25,10 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { AttemptContext, type ContextRun } from "../run/attempt-context.ts";
 import { checkedInput } from "../run/call-handler.ts";
+import { runWithoutAttempt } from "../run/unhandled-errors.ts";
 import { earlierCallGotFurther, pauseAfterThrow } from "../steps/engine/pause.ts";
+import { EnqueueNotes } from "../steps/enqueues/enqueue-notes.ts";
+import { type NotingRun, ReplayableHandler } from "../steps/enqueues/replayable-handler.ts";
 import { recordedValues, withRecorded } from "../steps/generated-input.ts";
 import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
 import { createStreamWriter } from "../streams/stream-writer.ts";
@@ -69,7 +72,8 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   // As in a worker, this tells the engine that the handler has not reached its first `await`.
   host.isCalling = true;
   host.calledIn = currentMicrotasks();
-  const running = runTask(task, input, context);
+  const here = new ReplayableHandler(notingRunOf(host), context.app.host.place, "");
+  const running = runWithoutAttempt(here, host.giveUp, () => runTask(task, input, context));
   host.isCalling = false;
   if (undos) return replayForUndos(host, running);
   const result = await running;
@@ -104,6 +108,12 @@ async function judgeThrown(host: DryHost, error: unknown): Promise<void> {
   workflow.hasReturned = true;
   await nextTurn(host.runtime.clock);
   if (workflow.misuse || earlierCallGotFurther(workflow)) host.fail(workflow.misuse ?? error);
+}
+
+/** Gives the handler the tasks that it has enqueued outside of steps, as a worker does. */
+function notingRunOf(host: DryHost): NotingRun {
+  const notes = new EnqueueNotes(host, host.runtime.clock);
+  return { workflow: undefined, ensureEnqueues: () => (host.giveUp.aborted ? undefined : notes) };
 }
 
 /** The stand-in for the running attempt that a context needs. It discards all output. */

@@ -75,7 +75,7 @@ export class CallTrace {
 }
 
 /** Equal for a call and its replays. After a retry or `again()`, the path may rightly differ. */
-export function runKeyOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">): string {
+function runKeyOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">): string {
   return [spec.createdAt, spec.round, attempt.state.generation, attempt.state.attempt].join();
 }
 

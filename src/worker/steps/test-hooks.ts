@@ -2,7 +2,6 @@
  * The hooks through which `testApp` makes a worker replay workflow handlers more often than it
  * would in production, to reveal those that are not deterministic (`forced-replays.ts`).
  */
-import type { SpecRecord } from "../../task/records/records.ts";
 import type { CallTrace } from "./replay-check.ts";
 
 /** The key of a {@link TestHooks} among the options of a worker. */
@@ -21,16 +20,7 @@ export interface TestHooks {
   /** The least time for which an idle handler stays in memory before its task goes to sleep. */
   awakeMs(steps: number): number;
   /** Starts to observe one call of a handler. */
-  observe(call: HandlerCall): ObservedCall;
-}
-
-/** One call of a handler. */
-export interface HandlerCall {
-  readonly spec: SpecRecord;
-  /** Identifies the run: a call and its replays have the same key. */
-  readonly runKey: string;
-  /** An earlier call has used steps. */
-  readonly isReplay: boolean;
+  observe(): ObservedCall;
 }
 
 /** One call of a handler whose own I/O is observed. */

@@ -157,7 +157,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "steps/engine/scope",
     "steps/engine/step",
     "steps/engine/step-state",
-    "steps/repeated-enqueues",
     "steps/test-hooks",
     "streams/standalone-streams",
   ],

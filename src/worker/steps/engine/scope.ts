@@ -7,7 +7,7 @@
  * one call of that step's function.
  *
  * On Node 20, every promise of a process costs three times as much while such a storage is in use.
- * So it is enabled only while a step's function runs, or a handler that has raced named branches.
+ * So it is enabled only while a handler runs that may be a workflow.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";

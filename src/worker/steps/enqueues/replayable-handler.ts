@@ -1,0 +1,35 @@
+import type { Attempt } from "../../../task/attempts/attempt.ts";
+import type { Enqueuer, ReplayableHere } from "../../../task/define/enqueuer.ts";
+import { currentContext } from "../engine/scope.ts";
+import type { EnqueueNotes, EnqueuingRun } from "./enqueue-notes.ts";
+import { NotingEnqueuer } from "./noting-enqueuer.ts";
+
+/** An attempt that creates its notes at the first enqueue, and has none once it is over. */
+export interface NotingRun extends Pick<EnqueuingRun, "workflow"> {
+  readonly attempt?: Attempt;
+  ensureEnqueues(): EnqueueNotes | undefined;
+}
+
+/** The async context of one call of a handler that may be a workflow. */
+export class ReplayableHandler implements ReplayableHere {
+  readonly attempt: Attempt | undefined;
+  readonly #run: NotingRun;
+  readonly #home: unknown;
+  readonly #prefix: string;
+
+  /** `home` is the `place` of the handler's app. In a chunk, `prefix` identifies the input. */
+  constructor(run: NotingRun, home: unknown, prefix: string) {
+    this.attempt = run.attempt;
+    this.#run = run;
+    this.#home = home;
+    this.#prefix = prefix;
+  }
+
+  enqueuerFor(direct: Enqueuer): Enqueuer {
+    // The context may also be that of another workflow's step, which has started this task.
+    const { scope, call } = currentContext() ?? {};
+    const isInStep = call !== undefined && scope?.root === this.#run.workflow?.scope.root;
+    const notes = isInStep ? undefined : this.#run.ensureEnqueues();
+    return notes ? new NotingEnqueuer(direct, notes, this.#home, this.#prefix) : direct;
+  }
+}
