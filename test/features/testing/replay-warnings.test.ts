@@ -10,15 +10,19 @@ const sender = defineTask({
   run: async (day: number) => void (await mail.delay(day)),
 });
 
+/** An input that differs in each replay. */
+let counter = 10;
+
 type Send = (ctx: TaskContext, day: number) => unknown;
 
 test.each<[string, number, Send]>([
-  ["delay", 1, (_, day) => mail.delay(day)],
-  ["delay without await", 1, (_, day) => void mail.delay(day)],
-  ["delayMany", 1, (_, day) => mail.delayMany([day, day])],
-  ["an enqueue by name", 1, (ctx, day) => ctx.app.tasks.enqueue("mail", day)],
-  ["a fixed id", 0, (_, day) => mail.delay(day, { id: `mail-${day}` })],
-  ["a step", 0, (ctx, day) => ctx.step(`mail ${day}`, () => void mail.delay(day))],
+  ["an equal input", 0, (_, day) => mail.delay(day)],
+  ["delay", 1, () => mail.delay(counter++)],
+  ["delay without await", 1, () => void mail.delay(counter++)],
+  ["delayMany", 1, (_, day) => mail.delayMany([day, counter++])],
+  ["an enqueue by name", 1, (ctx) => ctx.app.tasks.enqueue("mail", counter++)],
+  ["a fixed id", 0, (_, day) => mail.delay(counter++, { id: `mail-${day}` })],
+  ["a step", 0, (ctx, day) => ctx.step(`mail ${day}`, () => void mail.delay(counter++))],
   ["a child", 0, (ctx, day) => ctx.run(sender, day, { as: `mail ${day}` })],
   ["a chunk", 0, (ctx, day) => ctx.map(sender, [day], { as: `mail ${day}`, chunk: 2 })],
 ])("repeated enqueue: %s gets %i warnings", async (_, count, send) => {

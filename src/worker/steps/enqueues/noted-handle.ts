@@ -6,8 +6,10 @@ import type { EnqueueNotes } from "./enqueue-notes.ts";
 
 type Method = (options?: never) => Promise<unknown>;
 
-/** The methods by which a handler awaits a task. */
+/** The methods by which a handler awaits a task, besides `watch`. */
 const READS = ["result", "settle", "state"] as const;
+/** How a removed task has ended is unknown. But it will not run, which is what a cancel asks. */
+const CANCEL_OF_REMOVED = { outcome: "ended", state: "cancelled", revision: 0 } as const;
 
 /** Notes the task that a call has enqueued, and when the handler awaits it. Returns `handle`. */
 export function notedHandle(
@@ -17,8 +19,10 @@ export function notedHandle(
 ): TaskHandle {
   if (!note) return handle;
   note.sent = { id: handle.id, revision: handle.revision, enqueued: handle.enqueued };
-  for (const name of READS)
-    wrap(handle, name, (read) => (options) => read(options).finally(() => notes.onRead(note)));
+  for (const name of READS) {
+    const read = handle[name].bind(handle) as Method;
+    replace(handle, name, (options: never) => read(options).finally(() => notes.onRead(note)));
+  }
   return handle;
 }
 
@@ -34,39 +38,35 @@ export function firstHandle(
 ): TaskHandle {
   Object.assign(handle, note.sent, { created: note.sent?.enqueued === "created" });
   let renewed: Promise<TaskHandle> | undefined;
-  const renew = async () => {
-    const next = notedHandle(await sendAgain(), note, notes);
-    Object.assign(handle, { id: next.id });
-    return next;
+  const renew = async (error: unknown) => {
+    if (!(error instanceof TaskNotFoundError)) throw error;
+    renewed ??= notes.sending.track(sendAgain().then((next) => notedHandle(next, note, notes)));
+    Object.assign(handle, { id: (await renewed).id });
+    return renewed;
   };
-  const ifGone = (name: keyof TaskHandle, instead: Method) =>
-    wrap(handle, name, (method) => (options) => {
-      return method(options).catch((error: unknown) => {
-        if (!(error instanceof TaskNotFoundError)) throw error;
-        return instead(options);
-      });
-    });
   for (const name of READS) {
-    ifGone(name, async (options) => {
-      renewed ??= renew();
-      return ((await renewed)[name] as Method)(options);
-    });
+    const read = handle[name].bind(handle) as Method;
+    replace(handle, name, (options: never) =>
+      read(options).catch(async (error) => ((await renew(error))[name] as Method)(options)),
+    );
   }
-  // How the task has ended is no longer known, but it will not run, which is all a cancel asks for.
-  ifGone("cancel", async () => ({
-    id: handle.id,
-    outcome: "ended",
-    state: "cancelled",
-    revision: 0,
-  }));
+  const [watch, cancel] = [handle.watch.bind(handle), handle.cancel.bind(handle)];
+  replace(handle, "watch", async function* (options: never) {
+    try {
+      yield* watch(options);
+    } catch (error) {
+      yield* (await renew(error)).watch(options);
+    }
+  });
+  replace(handle, "cancel", (options: never) =>
+    cancel(options).catch((error) => {
+      if (!(error instanceof TaskNotFoundError)) throw error;
+      return { id: handle.id, ...CANCEL_OF_REMOVED };
+    }),
+  );
   return notedHandle(handle, note, notes);
 }
 
-function wrap(
-  handle: TaskHandle,
-  name: keyof TaskHandle,
-  around: (method: Method) => Method,
-): void {
-  const value = around((handle[name] as Method).bind(handle));
+function replace(handle: TaskHandle, name: keyof TaskHandle, value: unknown): void {
   Object.defineProperty(handle, name, { value, configurable: true, writable: true });
 }
