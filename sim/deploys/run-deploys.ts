@@ -16,6 +16,7 @@ import { aimFaults, planFaults } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { type Version, type Versioned, versionedOf } from "./changes.ts";
 import { DeployCheck } from "./deploy-check.ts";
+import { Mailers } from "./mailers.ts";
 import { blockText } from "./program.ts";
 import { GO, tasksOf } from "./tasks.ts";
 
@@ -61,7 +62,10 @@ export async function runDeploys(
   using _errors = noteErrors(check, { warns: (id, step) => check.warns(id, step) });
   network.listen((batch) => check.step(batch));
   const { types = typesOf(seed) } = options;
-  const hosts = ["w1", "w2"].map((name) => createHost(name, { seed, network, types, check }));
+  const hasMailers = seed % 5 === 2 && !options.types && !options.restores;
+  const mailers = hasMailers ? new Mailers(network, check, DEPLOYS_MS) : undefined;
+  const scene = { seed, network, types, check };
+  const hosts = ["w1", "w2"].map((name) => createHost(name, scene, mailers));
   const program = () => ({ tasks: [], opened: () => {} });
   const shared = { seed, network, ledger: new Ledger(), program };
   const user = new Actor(shared, "user", { kind: "beat" });
@@ -77,6 +81,7 @@ export async function runDeploys(
   if (options.aimed) aimFaults(network, actors, seed, DEPLOYS_MS);
   else if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), DEPLOYS_MS);
   planOrders(user, { seed, network, types, check });
+  mailers?.plan(user, seed);
   if (seed % 3 === 0) planOperator(user, { seed, network, types, check });
   delayMapReads(network, chanceFor(seed, "reads"));
   planDeploys(scheduler, hosts, chanceFor(seed, "deploys"));
@@ -105,7 +110,7 @@ interface Scene {
   readonly check: DeployCheck;
 }
 
-function createHost(name: string, { seed, network, types, check }: Scene): Host {
+function createHost(name: string, { seed, network, types, check }: Scene, mailers?: Mailers): Host {
   let version: Version = 0;
   // Restarts cause most of a world's events, so most workers change their code between two calls.
   const restarts = chanceFor(seed, "restarts").happens(0.25);
@@ -121,7 +126,8 @@ function createHost(name: string, { seed, network, types, check }: Scene): Host 
   const program = ({ clock }: SimLife) => {
     const first = version;
     const versionNow = () => (restarts ? first : version);
-    return { tasks: tasksOf(types, versionNow, clock, check), opened: () => {} };
+    const others = mailers?.tasksOf(versionNow) ?? [];
+    return { tasks: [...tasksOf(types, versionNow, clock, check), ...others], opened: () => {} };
   };
   const world = { seed, network, ledger: new Ledger(), program };
   const actor = new Actor(world, name, {

@@ -71,7 +71,7 @@ export interface Enqueuer {
 
 /** The async context of a handler that may be replayed. */
 export interface ReplayableHere extends HandlerHere {
-  /** Wraps `direct`, unless the running code belongs to a step or has outlived its attempt. */
+  /** Wraps `direct`, unless the running code belongs to a step. */
   enqueuerFor(direct: Enqueuer): Enqueuer;
 }
 

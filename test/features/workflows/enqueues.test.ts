@@ -210,6 +210,16 @@ describe("an equal call enqueues once", () => {
     expect(await s.end(handle)).toBe("succeeded: a");
   });
 
+  test("in a replay that goes on after its worker has stopped", async () => {
+    await using s = await shop(beforeNaps(() => s.clock.sleep(2_000).then(() => mail.delay("a"))));
+    const worker = await s.startWorker();
+    const handle = await s.start();
+    await s.clock.advance("13s");
+    await s.until(worker.stop());
+    await s.startWorker();
+    expect(await s.end(handle)).toBe("succeeded: a");
+  });
+
   test("and a dry replay can await its task", async () => {
     sent.length = 0;
     const flow = defineTask({
@@ -393,7 +403,7 @@ test("if the store fails in a replay, the error describes all inputs", async () 
   const resumed = (error: EnqueuePartialError | EnqueueCutError) => {
     seen.push("count" in error ? error.count : [error.landed.length, error.missing[0]?.index]);
     s.store.refused = undefined;
-    return error.resume();
+    return error.resume() as Promise<never>;
   };
   const options = (id: string) => ({ id: `mail-${id}` });
   await using s = await shop(

@@ -4,7 +4,7 @@ import { currentContext } from "../engine/scope.ts";
 import type { EnqueueNotes, EnqueuingRun } from "./enqueue-notes.ts";
 import { NotingEnqueuer } from "./noting-enqueuer.ts";
 
-/** An attempt that creates its notes at the first enqueue, and has none once it is over. */
+/** An attempt that creates its notes at the first enqueue, unless it is over by then. */
 export interface NotingRun extends Pick<EnqueuingRun, "workflow"> {
   readonly attempt?: Attempt;
   ensureEnqueues(): EnqueueNotes | undefined;
