@@ -368,7 +368,7 @@ describe("a manual retry", () => {
   test.each<[string, object, string]>([
     ["keeps the calls", {}, "before,after"],
     ["from a step repeats the calls after it", { from: "render" }, "before,after,after"],
-    ["with another input repeats all", { input: 1 }, "before,after,before,after"],
+    ["with another input repeats all", { input: 1, force: true }, "before,after,before,after"],
   ])("%s", async (_, options, mails) => {
     let isMended = false;
     await using s = await shop(async (ctx) => {
