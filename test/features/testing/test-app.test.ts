@@ -151,10 +151,10 @@ describe("a test app says what to do", () => {
   });
 
   test("when the worker does not serve the task's queue", async () => {
-    const t = await open({ tasks: [trial] });
-    const remedy = 'No live worker serves queue mail. Pass worker: { queues: "*" } to testApp.';
+    const t = await open({ tasks: [trial], worker: { queues: ["default"] } });
+    const remedy = "No live worker serves queue mail. Remove the option worker of testApp";
     await expect(t.run(trial, "anna", { queue: "mail" })).rejects.toThrow(remedy);
-    await t.restart({ worker: { queues: "*" } });
+    await t.restart({ worker: {} });
     expect(await t.run(trial, "ben", { queue: "mail" })).toBe("reminded ben");
   });
 

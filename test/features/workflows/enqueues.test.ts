@@ -242,8 +242,6 @@ describe("another call enqueues", () => {
   test.each<[string, (call: number) => unknown]>([
     ["input", (call) => mail.delay(`${call}`)],
     ["id", (call) => mail.delay("a", { id: `mail-${call}` })],
-    ["delay", (call) => mail.delay("a", { in: call })],
-    ["time", (call) => mail.delay("a", { at: new Date(call) })],
     ["tags", (call) => mail.delay("a", { tags: [`user:${call}`] })],
     ["headers", (call) => mail.delay("a", { headers: { user: `${call}` } })],
     ["unique key", (call) => mail.delay("a", { unique: `${call}` })],
@@ -257,6 +255,16 @@ describe("another call enqueues", () => {
   test("but not if it is only run differently", async () => {
     const send = (_: unknown, call: number) => mail.delay("a", { retry: { attempts: call + 1 } });
     expect(await play(beforeNaps(send))).toBe("succeeded: a");
+  });
+
+  test("nor if only its time differs, as one that is computed from the clock does", async () => {
+    const send = (_: unknown, call: number) => mail.delay("a", { at: new Date(call) });
+    expect(await play(beforeNaps(send))).toBe("succeeded: a");
+  });
+
+  test("if it has a key and another time", async () => {
+    const send = (_: unknown, call: number) => mail.delay("a", { unique: "key", in: call });
+    expect(await play(beforeNaps(send))).toBe("succeeded: a,a,a");
   });
 
   test("for the new inputs of a list or an iterable", async () => {

@@ -122,8 +122,9 @@ export class NotingEnqueuer implements Enqueuer {
   }
 
   /**
-   * The digest covers what is to be done, when, where and for whom. It leaves out how the task is
-   * run, such as its retries and limits: a deploy that changes these must repeat nothing.
+   * The digest covers what is to be done, where and for whom. It leaves out how the task is run,
+   * such as its retries and limits: a deploy that changes these must repeat nothing. A start time
+   * is often computed from the clock, so it counts only for a call that may move another task.
    */
   #noteFor(request: EnqueueRequest, at: string, lacksHandle: boolean) {
     const { name, options, claim, signal, tx } = request;
@@ -134,7 +135,7 @@ export class NotingEnqueuer implements Enqueuer {
       return digestOf([
         [this.#prefix, lacksHandle, this.#otherStore],
         [name, inputOf(request.input, this.payloadBytesMax, name, at), options.id, claim?.key],
-        [options.delayMs, options.at, queue, tags, headers],
+        [queue, tags, headers, claim && [options.delayMs, options.at]],
         signal && [signal.signal.name ?? signal.signal, signal.value, signal.id],
       ]).slice(0, 16);
     });
