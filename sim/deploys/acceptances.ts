@@ -8,6 +8,8 @@ export class Acceptances {
   readonly #shown: RetryDivergence[] = [];
   /** The names of the records at the first acceptance. */
   #history: readonly string[] = [];
+  /** The recorded steps that are required again. */
+  readonly #lapsed = new Set<string>();
 
   get exist(): boolean {
     return this.#shown.length > 0;
@@ -21,6 +23,21 @@ export class Acceptances {
   /** Whether a plan has shown this step as the requested or the recorded one. */
   names(step: string): boolean {
     return this.#shown.some(({ requested, recorded }) => step === requested || step === recorded);
+  }
+
+  /**
+   * A call has gone to sleep. The other version counts as accepted code if it has an accepted step
+   * too, and then the skipped steps that it requests are required again (rule 17).
+   */
+  slept({ requests }: Call): void {
+    const isRequested = ({ requested = "" }: RetryDivergence) => requests.has(requested);
+    if (!this.#shown.some(isRequested)) return;
+    for (const each of this.#shown)
+      if (!isRequested(each) && requests.has(each.recorded)) this.#lapsed.add(each.recorded);
+  }
+
+  hasLapsed({ recorded }: RetryDivergence): boolean {
+    return this.#lapsed.has(recorded);
   }
 
   risksUndo(step: string): boolean {

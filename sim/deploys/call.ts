@@ -6,7 +6,7 @@
  * leave a choice, and the engine may pause or go on.
  */
 import type { Version, Versioned } from "./changes.ts";
-import type { Statement } from "./program.ts";
+import { type Statement, stepsOf } from "./program.ts";
 
 /** The names of the steps whose results or failures a handler has received. */
 export type Point = ReadonlySet<string>;
@@ -15,11 +15,24 @@ export type Point = ReadonlySet<string>;
 export interface Request {
   readonly statement: Extract<Statement, { name: string }>;
   readonly point: Point;
+  /** It came directly after a query. */
+  readonly isLate: boolean;
+}
+
+/** Which code a worker runs. */
+export interface Code {
+  readonly type: Versioned;
+  readonly version: Version;
+  /** The text of the handler is that of its version, or else only a function that it calls differs. */
+  readonly text: Version | "shared";
 }
 
 /** A request that has left a record in the store. */
 export interface Recorded extends Request {
   readonly version: Version;
+  readonly text: Code["text"];
+  /** When the time of a sleep or wait is over. */
+  readonly until: number | undefined;
   /** All that its call had requested by then. For a sleep, also the call that has ended it. */
   readonly beside: ReadonlySet<string>;
   /** Only its undo is recorded, which says that it has begun, but not of what kind it is. */
@@ -35,26 +48,44 @@ export class Call {
   readonly id: string;
   readonly type: Versioned;
   readonly version: Version;
+  readonly text: Code["text"];
+  readonly beganAt: number;
   /** The records of earlier calls, by name. */
   readonly history: ReadonlyMap<string, Recorded>;
   readonly requests: Map<string, Request> = new Map();
   /** Absent while the handler runs, and if the failure of a step has ended it. */
   end: { readonly by: "return" | "throw"; readonly point: Point } | undefined;
+  /** The answer to a query has made it return. */
+  isCutShort = false;
   #point: Point = new Set();
+  #isLate = false;
+  #openQueries = 0;
 
-  constructor(id: string, type: Versioned, version: Version, history: Call["history"]) {
+  constructor(id: string, code: Code, beganAt: number, history: Call["history"]) {
     this.id = id;
-    this.type = type;
-    this.version = version;
+    this.type = code.type;
+    this.version = code.version;
+    this.text = code.text;
+    this.beganAt = beganAt;
     this.history = new Map(history);
   }
 
   request(statement: Request["statement"]): void {
-    this.requests.set(statement.name, { statement, point: this.#point });
+    this.requests.set(statement.name, { statement, point: this.#point, isLate: this.#isLate });
   }
 
   receive(name: string): void {
     this.#point = new Set([...this.#point, name]);
+    this.#isLate = false;
+  }
+
+  beginQuery(): void {
+    this.#openQueries += 1;
+  }
+
+  endQuery(): void {
+    this.#openQueries -= 1;
+    this.#isLate = true;
   }
 
   endBy(by: "return" | "throw"): void {
@@ -66,6 +97,25 @@ export class Call {
     return [...this.requests].some(
       ([name, { statement }]) => statement.is === "sleep" && !this.#point.has(name),
     );
+  }
+
+  /** Whether a query is under way, after which this code may request all that it lacks so far. */
+  mayCatchUp(waits: readonly Recorded[]): boolean {
+    const names = stepsOf(this.type.versions[this.version]).map(({ name }) => name);
+    const lacking = [...this.unrequested(), ...waits];
+    return (
+      this.#openQueries > 0 && lacking.every(({ statement }) => names.includes(statement.name))
+    );
+  }
+
+  /** Whether it lacks a step that came directly after a query, and so may lack later ones too. */
+  lacksLateStep(): boolean {
+    return this.#ignored().some(({ isLate }) => isLate);
+  }
+
+  /** Whether an unrequested step surely came after a query, as the first one or behind that. */
+  followsQuery({ isLate, point }: Recorded): boolean {
+    return isLate || this.#ignored().some((each) => each.isLate && point.has(each.statement.name));
   }
 
   /** The recorded work that it has not requested. */
@@ -115,7 +165,7 @@ export class Call {
   /** Unrequested steps that count, and were surely requested at this point or after it. */
   skippedAt(point: Point): string[] {
     const signalled = this.unrequestedWaits().filter(
-      (wait) => wait.endedBy === "signal" && [...point].every((name) => wait.point.has(name)),
+      (wait) => wait.endedBy === "signal" && isWithin(point, wait.point),
     );
     const skipped = this.unrequested().filter((work) =>
       [...point].every((name) => work.point.has(name) || this.#isSleepInstead(name, work)),
@@ -139,4 +189,14 @@ export class Call {
   #ignored(): Recorded[] {
     return [...this.history.values()].filter(({ statement }) => !this.requests.has(statement.name));
   }
+}
+
+/** Whether a handler has received all results of one point at the other one too. */
+export function isWithin(one: Point, other: Point): boolean {
+  return [...one].every((name) => other.has(name));
+}
+
+/** Whether a request is for a step, a child or a map. */
+export function isWork({ statement }: Request): boolean {
+  return "effect" in statement;
 }

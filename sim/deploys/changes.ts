@@ -38,15 +38,26 @@ const replaceAfterSleep: Edit = (old, author) => [author.sleep(), ...rename(old,
 
 const EDITS_IN_BRANCHES = [add, addSleep, remove, rename, rename, replaceAfterSleep, changeKind];
 const EDITS = [...EDITS_IN_BRANCHES, addThrow, addCaughtThrow, addReturn];
+const EDITS_OF_WAITS = [remove, remove, rename, add, addSleep, addReturn];
 
 /** Makes a workflow and changes it up to three times. */
 export function versionedOf(name: string, chance: Chance): Versioned {
   const author = new Author(chance);
   const first = author.handler();
-  const changes = chance.pick([1, 1, 1, 2, 3]);
+  return edited(name, first, chance.pick([1, 1, 1, 2, 3]), author);
+}
+
+/** A workflow whose second version has this many edits. */
+export function edited(name: string, first: Block, changes: number, author: Author): Versioned {
   let second = first;
   for (let count = 0; count < changes; count += 1) second = changed(second, author, EDITS);
   return { name, versions: [first, second], changes };
+}
+
+/** Changes a sleep or wait outside of branches, or what comes directly before it. */
+export function withEditedWait(block: Block, author: Author): Block {
+  const old = author.chance.pick(block.filter(({ is }) => is === "sleep"));
+  return block.toSpliced(block.indexOf(old), 1, ...replacementOf(old, author, EDITS_OF_WAITS));
 }
 
 function changed(block: Block, author: Author, edits: readonly Edit[]): Block {

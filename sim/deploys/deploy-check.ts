@@ -1,26 +1,46 @@
 /** Checks that a replay pauses where it must, and nowhere else. `call.ts` says how it knows. */
 
 import { fieldsIn } from "../../src/base/values/json.ts";
-import type { WatchBatch } from "../../src/store/store.ts";
+import type { Entry, WatchBatch } from "../../src/store/store.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import type { RetryDivergence } from "../../src/task/define/control.ts";
+import type { TaskFailure } from "../../src/task/failure.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Network } from "../network/network.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { HistoryCheck } from "../oracle/history-check.ts";
 import { beginsUndo, type TaskStep, undoes } from "../oracle/task-step.ts";
-import { Call, type Point, type Request } from "./call.ts";
-import type { Version, Versioned } from "./changes.ts";
+import {
+  Call,
+  type Code,
+  isWithin,
+  isWork,
+  type Point,
+  type Recorded,
+  type Request,
+} from "./call.ts";
+import type { Version } from "./changes.ts";
+import { waitsOfOtherText } from "./open-waits.ts";
 import { Order } from "./order.ts";
+import type { Outside } from "./outside.ts";
+import {
+  EARLY_RETURN,
+  MOVED_STEP,
+  reasonToDiverge,
+  reasonToStop,
+  SLOW_QUERY,
+} from "./pause-reasons.ts";
 
 /** The key of a step, of its undo, or of a `ctx.since`. */
 const RECORD = /^(?:step|mail)\/([^/#]+)#(?:\/~race\/)?(?:!since\.)?([\w-]+)(!undo)?$/;
 
-/** D1 to D7, besides the invariants of every history. */
+/** D1 to D11, besides the invariants of every history. */
 export class DeployCheck {
   readonly history: HistoryCheck = new HistoryCheck();
   readonly findings: Finding[] = this.history.findings;
   readonly played: Map<string, number> = new Map();
+  readonly outside: Outside;
   /** From the last deploy on, a throw that leaves out no recorded work is a `FinalError`. */
   areThrowsFixed = false;
   takes = 0;
@@ -28,7 +48,8 @@ export class DeployCheck {
   readonly #orders = new Map<string, Order>();
   readonly #network: Network;
 
-  constructor(network: Network) {
+  constructor(network: Network, outside: Outside) {
+    this.outside = outside;
     this.#network = network;
   }
 
@@ -45,11 +66,14 @@ export class DeployCheck {
   /**
    * Whether a workflow has run work of both versions, so that neither fits. It may, while a branch
    * waits in an added sleep, or if one edit removes a step with an undo and another adds one behind
-   * all recorded work. So does one for which an operator has accepted other code.
+   * all recorded work. So does one for which an operator has accepted other code. Neither fits either
+   * once a query or the clock has paused it.
    */
   needsBothVersions(id: string): boolean {
     const order = this.#orders.get(id);
+    if (order?.needsOperator && order.pausedBy !== undefined) return true;
     if (order?.accepted.exist && order.pausedBy !== undefined) return true;
+    if (order?.hasMovedStep && order.lackingWork.size > 0) return true;
     if (order?.lackingWork.size === 2 && order.hasWorkedBesideSleep) return true;
     if (order?.lackingUndo.size === 2 && order.hasWorkedBehindUndo) {
       this.#count("undos of both versions");
@@ -64,12 +88,15 @@ export class DeployCheck {
   }
 
   /** A handler begins. It is judged only while its attempt owns the task. */
-  called({ id, fence }: TaskContext, type: Versioned, version: Version): Call {
+  called({ id, fence }: TaskContext, code: Code): Call {
     const order = this.#order(id);
-    const call = new Call(id, type, version, order.records);
+    const call = new Call(id, code, this.#now, order.records);
     const owns = order.takenAt !== undefined && fence >= order.takenAt;
-    if (owns && !this.#network.restores?.isLosing) order.call = call;
-    this.#note(id, `is called in version ${version}`);
+    if (owns && !this.#network.restores?.isLosing) {
+      order.call = call;
+      order.waits.called(call);
+    }
+    this.#note(id, `is called in version ${code.version}`);
     return call;
   }
 
@@ -100,6 +127,12 @@ export class DeployCheck {
     this.#note(id, `is to accept ${divergence.requested ?? "a return"} for ${divergence.recorded}`);
   }
 
+  /** A divergence has been accepted for the second time. */
+  acceptedAgain(id: string, divergence: RetryDivergence, what: string): void {
+    if (!this.#order(id).accepted.hasLapsed(divergence))
+      this.fail("D7", id, `${what} is accepted twice`);
+  }
+
   /** An undo runs. */
   undoes({ id }: Call, name: string): void {
     this.#note(id, `undoes ${name}`);
@@ -119,13 +152,20 @@ export class DeployCheck {
     for (const event of batch.events) {
       const [, id, name, undo] = RECORD.exec(event.key) ?? [];
       if (event.type === "put" && id && name)
-        this.#recorded(id, name, undo !== undefined, fieldsIn(event.entry.value));
+        this.#recorded(id, name, undo !== undefined, event.entry.value, batch.revision);
     }
     for (const step of this.history.step(batch)) this.#moved(step);
   }
 
-  #recorded(id: string, name: string, isUndo: boolean, fields: Record<string, unknown>): void {
-    const { call, records, succeeded, undoable } = this.#order(id);
+  #recorded(
+    id: string,
+    name: string,
+    isUndo: boolean,
+    value: Entry["value"],
+    revision: number,
+  ): void {
+    const fields = fieldsIn(value);
+    const { call, records, succeeded, undoable, passed } = this.#order(id);
     const request = call?.requests.get(name);
     const before = records.get(name);
     this.#note(id, `records ${isUndo ? "the undo of " : ""}${name}${fields.done ? ", ended" : ""}`);
@@ -135,6 +175,8 @@ export class DeployCheck {
       records.set(name, {
         ...request,
         version: call.version,
+        text: call.text,
+        until: typeof fields.until === "number" ? fields.until : undefined,
         beside: new Set(call.requests.keys()),
         isOnlyBegun: isUndo,
         isTrue: fields.result === true,
@@ -151,7 +193,10 @@ export class DeployCheck {
     if (now?.statement.is === "sleep" && fields.done)
       records.set(name, { ...now, endedBy: fields.result === undefined ? "time" : "signal" });
     if (isUndo) undoable.add(name);
-    else if (fields.done && !fields.error) succeeded.add(name);
+    else if (fields.done && !fields.error) {
+      succeeded.add(name);
+      if (now && isWork(now)) passed.succeeded(name, revision);
+    }
   }
 
   /** This needs no points. With more edits, a renamed step may also move behind the history. */
@@ -172,9 +217,10 @@ export class DeployCheck {
     const order = this.#order(root);
     if (child !== undefined) {
       if (next.state === "succeeded" && order.undoable.has(child)) order.succeeded.add(child);
+      if (next.state === "succeeded") order.passed.succeeded(child, revision);
       return;
     }
-    const { call } = order;
+    const { call, takenAt = revision } = order;
     order.call = undefined;
     order.takenAt = next.state === "running" ? revision : undefined;
     if (next.state === "running") return;
@@ -182,19 +228,52 @@ export class DeployCheck {
     const isPaused = next.state === "scheduled" && next.waitsFor === "a fix of its code";
     order.pausedBy = isPaused ? call?.version : undefined;
     if (!call) return;
-    if (next.asleep && !undoes(before)) this.#sleeps(call);
-    if (isPaused) this.#paused(call, next.error?.code === "REPLAY_DIVERGED", undoes(before));
+    const sleeps = next.asleep !== undefined && !undoes(before);
+    order.passed.replayed(call, takenAt, sleeps);
+    if (sleeps) this.#sleeps(call, next.dueAt);
+    if (isPaused) this.#paused(call, next.error, undoes(before));
     else if (undoes(before) && isFinal(next.state)) this.#undone(call);
     else if (isFinal(next.state) || beginsUndo(before, next)) this.#ended(call);
   }
 
-  #sleeps(call: Call): void {
+  #sleeps(call: Call, dueAt = Number.POSITIVE_INFINITY): void {
     for (const { statement, point } of call.unrecorded().filter((each) => !isWork(each)))
       this.#goesOn(call, point, `waits in ${statement.name}`, statement.name);
+    const { records, passed, accepted } = this.#order(call.id);
+    accepted.slept(call);
+    const fresh = [...call.requests.keys()].find((name) => passed.isFresh(name));
+    const hasQuery = [...records.values()].some(
+      (each) => each.isLate && each.statement.is !== "since",
+    );
+    if (!fresh || !hasQuery) return;
+    if (dueAt <= this.#now) this.#count("replay before a sleep");
+    else this.fail("D11", call.id, `it sleeps, but no replay has passed ${fresh}`);
   }
 
-  /** The workflow has started new work at this point, or has ended there. */
+  /** The workflow has started new work or a new wait at this point, or has ended there. */
   #goesOn(call: Call, point: Point, what: string, step?: string): void {
+    const { accepted, waits, passed } = this.#order(call.id);
+    const request = step === undefined ? undefined : call.requests.get(step);
+    const fail = (invariant: Finding["invariant"], name: string, why: string) =>
+      this.fail(invariant, call.id, `version ${call.version} ${what} without ${name}, ${why}`);
+    // After a query, only new work is sure to be checked against all records.
+    const mayLeaveOut = call.lacksLateStep() && !(request && isWork(request));
+    if (!mayLeaveOut) this.#checkSkips(call, point, what, step);
+    if (accepted.exist) return;
+    if (mayLeaveOut) {
+      const skipped = call.skippedAt(point);
+      const fresh = skipped.find((name) => passed.isFresh(name));
+      if (fresh) fail("D10", fresh, "which no replay has passed");
+      else if (call.isCutShort && skipped.length > 0) this.#count("return after a query");
+      return;
+    }
+    const held = waits.held(call, point);
+    const [ofOther] = waitsOfOtherText(call, point);
+    if (held) fail("D8", held.statement.name, "for which it was paused");
+    else if (ofOther) fail("D9", ofOther.statement.name, "which other code has begun");
+  }
+
+  #checkSkips(call: Call, point: Point, what: string, step: string | undefined): void {
     const { accepted } = this.#order(call.id);
     const [skipped] = accepted.exist
       ? accepted.uncovered(call, point, step)
@@ -243,13 +322,26 @@ export class DeployCheck {
     }
   }
 
-  #paused(call: Call, hasDiverged: boolean, isUndoing: boolean): void {
-    const reason = hasDiverged ? this.#reasonToDiverge(call, isUndoing) : "a throw";
-    const isOwn = [...call.history.values()].every(({ version }) => version === call.version);
+  #paused(call: Call, error: TaskFailure | undefined, isUndoing: boolean): void {
+    const order = this.#order(call.id);
+    const hasDiverged = error?.code === "REPLAY_DIVERGED";
+    const waits = order.waits.counting(call, this.outside.signalled.has(call.id));
+    const reason = hasDiverged
+      ? reasonToDiverge(order, call, { waits, isUndoing })
+      : reasonToStop(call, error);
+    if (reason === MOVED_STEP) order.hasMovedStep = true;
+    const isForGuard = error?.message.includes("has taken the path of ctx.since");
+    order.waits.paused(call, hasDiverged && !isForGuard && !isUndoing ? waits : []);
+    if (reason === SLOW_QUERY) order.pausedBy = undefined;
+    const byClock = waits.some(({ statement }) => statement.is === "sleep" && statement.isGuarded);
+    order.needsOperator ||= reason === EARLY_RETURN || (reason !== undefined && byClock);
+    const isSameCode = ({ version }: Recorded) =>
+      version === call.version || call.type.changes === 0;
+    const isByOutside = reason === SLOW_QUERY || reason === EARLY_RETURN || byClock;
+    const isOwn = !isByOutside && [...call.history.values()].every(isSameCode);
     const lacksWork = call.unrequested().some(({ version }) => version !== call.version);
-    if (hasDiverged && lacksWork) this.#order(call.id).lackingWork.add(call.version);
-    if (hasDiverged && isUndoing && this.#lacksOtherUndo(call))
-      this.#order(call.id).lackingUndo.add(call.version);
+    if (hasDiverged && lacksWork) order.lackingWork.add(call.version);
+    if (hasDiverged && isUndoing && this.#lacksOtherUndo(call)) order.lackingUndo.add(call.version);
     if (isOwn) this.fail("D1", call.id, `version ${call.version} pauses on its own history`);
     else if (reason) this.#count(`pause for ${reason}`);
     else this.fail("D1", call.id, `version ${call.version} pauses without a reason`);
@@ -263,18 +355,9 @@ export class DeployCheck {
       .some(({ statement, version }) => version !== call.version && owed.includes(statement.name));
   }
 
-  #reasonToDiverge(call: Call, isUndoing: boolean): string | undefined {
-    const { id, end } = call;
-    const { undoable, succeeded, accepted } = this.#order(id);
-    if (call.changedKind()) return "a changed kind";
-    const lacksUndo = [...undoable].some((name) => succeeded.has(name) && !call.requests.has(name));
-    if (isUndoing && lacksUndo && call.unrecorded().length > 0) return "an undo";
-    if (call.repeatsEffect()) return "new work";
-    const waits = call.unrequestedWaits();
-    if (accepted.exist && call.unrequested().length + waits.length > 0) return "a further change";
-    const moves = [...call.unrecorded(), ...(end ? [end] : [])];
-    if (moves.every(({ point }) => call.isBeyondUnrequested(point, waits))) return undefined;
-    return end ? "a return" : "new work";
+  /** No clock is wrong in these worlds. */
+  get #now(): number {
+    return EPOCH_MS + this.#network.scheduler.now;
   }
 
   #order(id: string): Order {
@@ -297,10 +380,6 @@ export function storyOf(id: string): string {
   return `workflow ${id}:`;
 }
 
-function isWork({ statement }: Request): boolean {
-  return "effect" in statement;
-}
-
 function isSame(one: Point, other: Point): boolean {
-  return one.size === other.size && [...one].every((name) => other.has(name));
+  return one.size === other.size && isWithin(one, other);
 }

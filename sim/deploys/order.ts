@@ -2,6 +2,8 @@
 import { Acceptances } from "./acceptances.ts";
 import type { Call, Recorded } from "./call.ts";
 import type { Version } from "./changes.ts";
+import { OpenWaits } from "./open-waits.ts";
+import { PassedWork } from "./passed-work.ts";
 
 /** One workflow, through all calls of its handler. */
 export class Order {
@@ -21,11 +23,17 @@ export class Order {
   hasWorkedBesideSleep = false;
   /** It has started work behind a removed step, as rule 16 allows, and that step has an undo. */
   hasWorkedBehindUndo = false;
+  /** One version has paused it at a finished step, which an edit has moved to a later place. */
+  hasMovedStep = false;
   /** The versions that have paused its undos, and lack an undo of the other one. */
   readonly lackingUndo: Set<Version> = new Set();
   /** The versions that have paused it, and lack work of the other one. */
   readonly lackingWork: Set<Version> = new Set();
   readonly accepted: Acceptances = new Acceptances();
+  readonly waits: OpenWaits = new OpenWaits();
+  readonly passed: PassedWork = new PassedWork();
+  /** It is paused by what a query or the clock says, which no deploy takes back. */
+  needsOperator = false;
   isWarned = false;
   isCancelled = false;
 

@@ -22,12 +22,23 @@ export interface Sleep {
   readonly name: string;
   readonly ms: number;
   readonly takesSignal?: boolean;
+  /** The handler leaves it out once its time is over. */
+  readonly isGuarded?: boolean;
+}
+
+/** I/O outside of steps. One that `declines` becomes slow for good, and one that `recovers` quick. */
+export interface Query {
+  readonly is: "query";
+  readonly speed: "quick" | "varies" | "declines" | "recovers";
+  /** The handler returns if somebody has deleted the user, or if its own work has had an effect. */
+  readonly returnsOn?: "deletion" | { readonly effect: string };
 }
 
 /** A statement of a handler. */
 export type Statement =
   | Work
   | Sleep
+  | Query
   | { readonly is: "all"; readonly branches: readonly Block[] }
   | { readonly is: "try"; readonly body: Block; readonly refund: Work; readonly rethrows: boolean }
   | { readonly is: "since"; readonly name: string; readonly fresh: Block; readonly old: Block }
@@ -40,10 +51,12 @@ export type Block = readonly Statement[];
 /** Makes random statements with unique names. */
 export class Author {
   readonly chance: Chance;
-  #names = 0;
+  #names: number;
 
-  constructor(chance: Chance) {
+  /** The numbers in its names are above `taken`. */
+  constructor(chance: Chance, taken = 0) {
     this.chance = chance;
+    this.#names = taken;
   }
 
   name(prefix: string): string {
@@ -91,6 +104,16 @@ export class Author {
   }
 }
 
+/** The work, sleeps and waits of a block, on all of its paths. */
+export function stepsOf(block: Block): (Work | Sleep)[] {
+  return block.flatMap((each) => {
+    if (each.is === "all") return stepsOf(each.branches.flat());
+    if (each.is === "try") return stepsOf([...each.body, each.refund]);
+    if (each.is === "since") return stepsOf([...each.fresh, ...each.old]);
+    return "ms" in each ? [each] : [];
+  });
+}
+
 /** A block in one line. */
 export function blockText(block: Block): string {
   return `{ ${block.map(statementText).join("; ")} }`;
@@ -101,8 +124,15 @@ function statementText(statement: Statement): string {
     case "throw":
     case "return":
       return statement.is;
-    case "sleep":
-      return statement.name;
+    case "sleep": {
+      const { name, ms, takesSignal, isGuarded } = statement;
+      return `${takesSignal ? "wait" : "sleep"} ${name} ${ms}${isGuarded ? " unless over" : ""}`;
+    }
+    case "query": {
+      const { speed, returnsOn } = statement;
+      const cause = typeof returnsOn === "object" ? returnsOn.effect : returnsOn;
+      return `query ${speed}${cause ? ` returns on ${cause}` : ""}`;
+    }
     case "all":
       return `all ${statement.branches.map(blockText).join(" ")}`;
     case "try": {

@@ -17,8 +17,10 @@ import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { type Version, type Versioned, versionedOf } from "./changes.ts";
 import { DeployCheck } from "./deploy-check.ts";
 import { Mailers } from "./mailers.ts";
-import { blockText } from "./program.ts";
+import { Outside } from "./outside.ts";
+import { blockText, stepsOf } from "./program.ts";
 import { GO, tasksOf } from "./tasks.ts";
+import { themed } from "./themes.ts";
 
 const ORDERS_PER_TYPE = 2;
 const ORDERS_MS = 3_000;
@@ -30,6 +32,8 @@ const SLOW_READ_MS = 1_500;
 const MAP_READ = /^read task\/.*\.00000$/;
 /** Longer than the longest pause. */
 const SETTLE_MS_MAX = 400_000;
+/** Longer than any wait, and the first delays of a pause. */
+const HOLD_MS = 8_000;
 /** A workflow may need one version to go on, and then the other for its undos. */
 const LAST_DEPLOYS = [1, 0, 1] as const;
 
@@ -41,7 +45,11 @@ interface Host {
 
 function typesOf(seed: number): Versioned[] {
   const chance = chanceFor(seed, "programs");
-  return ["a", "b", "c"].map((name) => versionedOf(name, chance));
+  return ["a", "b", "c"].map((name) => {
+    const isPlain = chance.happens(0.6);
+    const plain = versionedOf(name, chance);
+    return isPlain ? plain : themed(plain, chanceFor(seed, `theme ${name}`));
+  });
 }
 
 /** Both versions of each workflow of a seed, as lines. */
@@ -58,7 +66,7 @@ export async function runDeploys(
 ): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, seed);
-  const check = new DeployCheck(network);
+  const check = new DeployCheck(network, new Outside(chanceFor(seed, "queries")));
   using _errors = noteErrors(check, { warns: (id, step) => check.warns(id, step) });
   network.listen((batch) => check.step(batch));
   const { types = typesOf(seed) } = options;
@@ -95,6 +103,9 @@ export async function runDeploys(
       for (const host of hosts) host.deploy(version);
       await scheduler.run(scheduler.now + 250, hasFailed);
     }
+    // The waits of paused workflows run out.
+    if (at === 0 && check.open().length > 0)
+      await scheduler.run(scheduler.now + HOLD_MS, hasFailed);
   }
   const stuck = check.open().filter((id) => !check.needsBothVersions(id));
   if (!hasFailed()) for (const id of stuck) check.fail("I15", id, "no version ends it");
@@ -113,7 +124,11 @@ interface Scene {
 function createHost(name: string, { seed, network, types, check }: Scene, mailers?: Mailers): Host {
   let version: Version = 0;
   // Restarts cause most of a world's events, so most workers change their code between two calls.
-  const restarts = chanceFor(seed, "restarts").happens(0.25);
+  // But only a restart changes a handler's text, which matters to waits.
+  const hasLongWaits = types.some(({ versions }) =>
+    stepsOf(versions[0]).some(({ ms }) => ms > 2_000),
+  );
+  const restarts = chanceFor(seed, "restarts").happens(hasLongWaits ? 0.7 : 0.25);
   const awake = chanceFor(seed, `${name} options`).pick([0, 0, 100, restarts ? 1_500 : 0]);
   const options = {
     concurrency: 4,
@@ -126,8 +141,8 @@ function createHost(name: string, { seed, network, types, check }: Scene, mailer
   const program = ({ clock }: SimLife) => {
     const first = version;
     const versionNow = () => (restarts ? first : version);
-    const others = mailers?.tasksOf(versionNow) ?? [];
-    return { tasks: [...tasksOf(types, versionNow, clock, check), ...others], opened: () => {} };
+    const own = tasksOf(types, restarts ? first : versionNow, clock, check);
+    return { tasks: [...own, ...(mailers?.tasksOf(versionNow) ?? [])], opened: () => {} };
   };
   const world = { seed, network, ledger: new Ledger(), program };
   const actor = new Actor(world, name, {
@@ -154,13 +169,21 @@ function createHost(name: string, { seed, network, types, check }: Scene, mailer
 function planOrders(user: Actor, { seed, network: { scheduler }, types, check }: Scene): void {
   const chance = chanceFor(seed, "orders");
   const signals = chanceFor(seed, "signals");
+  const deletions = chanceFor(seed, "deletions");
   for (const { name } of types) {
     for (let count = 0; count < ORDERS_PER_TYPE; count += 1) {
       const id = `${name}${count}`;
       const at = chance.between(0, ORDERS_MS);
       scheduler.after(at, () => user.app?.tasks.enqueue(name, null, { id }).catch(() => {}));
       const signal = () => user.app?.tasks.signal(id, GO, 1).catch(() => {});
-      if (signals.happens(0.6)) scheduler.after(at + signals.between(0, ORDERS_MS), signal);
+      if (signals.happens(0.6)) {
+        check.outside.signalled.add(id);
+        scheduler.after(at + signals.between(0, ORDERS_MS), signal);
+      }
+      if (deletions.happens(0.8))
+        scheduler.after(at + deletions.between(300, ORDERS_MS), () =>
+          check.outside.deleted.add(id),
+        );
       if (!chance.happens(0.2)) continue;
       scheduler.after(at + chance.between(0, DEPLOYS_MS - ORDERS_MS), () => {
         check.cancels(id);
@@ -189,7 +212,7 @@ function planOperator(user: Actor, { network: { scheduler, restores }, check }: 
       const what = `${ifDivergence.requested ?? "a return"} for ${ifDivergence.recorded}`;
       check.accepts(id, ifDivergence);
       await tasks?.retry(id, { acceptCode: true, ifDivergence });
-      if (accepted.has(id + what) && !restores) check.fail("D7", id, `${what} is accepted twice`);
+      if (accepted.has(id + what) && !restores) check.acceptedAgain(id, ifDivergence, what);
       accepted.add(id + what);
     }
   };

@@ -5,10 +5,10 @@ import type { TaskContext } from "../../src/task/define/context.ts";
 import { defineSignal, type Signal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
-import type { Call } from "./call.ts";
+import type { Call, Code } from "./call.ts";
 import type { Version, Versioned } from "./changes.ts";
 import type { DeployCheck } from "./deploy-check.ts";
-import type { Block, Sleep, Statement, Work } from "./program.ts";
+import type { Block, Query, Sleep, Statement, Work } from "./program.ts";
 
 interface Running {
   readonly ctx: TaskContext;
@@ -18,6 +18,8 @@ interface Running {
   readonly job: BaseTask<Work, void>;
 }
 
+type Handler = (input: null, ctx: TaskContext) => Promise<void>;
+
 /** The signal of all waits. */
 export const GO: Signal<number> = defineSignal<number>("go");
 
@@ -26,39 +28,53 @@ const retry = { attempts: 2, delay: "300ms" } as const;
 /** The error of a `throw` statement. */
 class Bug extends Error {}
 
-/** The definitions for one life of a process. */
+/**
+ * The definitions for one life of a process. If `version` is a function, the code may change between
+ * two calls, as if a deploy had only changed a function that the handler calls.
+ */
 export function tasksOf(
   types: readonly Versioned[],
-  versionNow: () => Version,
+  version: Version | (() => Version),
   clock: Clock,
   check: DeployCheck,
 ): BaseTask[] {
   const job = defineTask({
     name: "job",
     retry,
-    run: (work: Work, ctx) => perform(work, ctx.attempt, clock),
+    async run(work: Work, ctx) {
+      await perform(work, ctx.attempt, clock);
+      check.outside.noteEffect(ctx.id.replace(/\/.*/, ""), work.effect);
+    },
   });
-  const workflows = types.map((type) =>
-    defineTask({
-      name: type.name,
-      retry,
-      run: async (_: null, ctx) => {
-        const version = versionNow();
-        const call = check.called(ctx, type, version);
-        try {
-          await execute(runBlock(type.versions[version], { ctx, call, check, clock, job }));
-          call.endBy("return");
-        } catch (error) {
-          if (!(error instanceof Bug)) throw error;
-          call.endBy("throw");
-          // Rule 13 also holds a throw before a sleep of the other version, until a fix.
-          const isFixed = check.areThrowsFixed && call.unrequested().length === 0;
-          throw isFixed ? new FinalError("Refused.") : error;
-        }
-      },
-    }),
-  );
+  const workflows = types.map((type) => {
+    const handle = (ctx: TaskContext, code: Omit<Code, "type">) =>
+      runHandler({ ctx, call: check.called(ctx, { type, ...code }), check, clock, job });
+    // A wait records a digest of its handler's text, so each version needs a function of its own.
+    const own: readonly [Handler, Handler] = [
+      (_, ctx) => handle(ctx, { version: 0, text: 0 }),
+      (_, ctx) => handle(ctx, { version: 1, text: 1 }),
+    ];
+    const run: Handler =
+      typeof version === "function"
+        ? (_, ctx) => handle(ctx, { version: version(), text: "shared" })
+        : own[version];
+    return defineTask({ name: type.name, retry, run });
+  });
   return [job, ...workflows] as BaseTask[];
+}
+
+async function runHandler(running: Running): Promise<void> {
+  const { call, check } = running;
+  try {
+    await execute(runBlock(call.type.versions[call.version], running));
+    call.endBy("return");
+  } catch (error) {
+    if (!(error instanceof Bug)) throw error;
+    call.endBy("throw");
+    // Rule 13 also holds a throw before a sleep of the other version, until a fix.
+    const isFixed = check.areThrowsFixed && call.unrequested().length === 0;
+    throw isFixed ? new FinalError("Refused.") : error;
+  }
 }
 
 async function perform({ ms, fails }: Work, attempt: number, clock: Clock): Promise<void> {
@@ -89,7 +105,7 @@ function* runBlock(block: Block, running: Running): Execution {
 }
 
 function* runStatement(statement: Statement, running: Running): Execution {
-  const { ctx, call } = running;
+  const { ctx, call, check, clock } = running;
   switch (statement.is) {
     case "return":
       return true;
@@ -115,7 +131,11 @@ function* runStatement(statement: Statement, running: Running): Execution {
     case "since":
       call.request(statement);
       return yield* runBlock(ctx.since(statement.name) ? statement.fresh : statement.old, running);
+    case "query":
+      return yield* runQuery(statement, running);
     default:
+      if (statement.is === "sleep" && check.outside.skips(statement, call, clock.now()))
+        return false;
       call.request(statement);
       try {
         if (statement.is === "sleep") yield requestSleep(statement, ctx);
@@ -127,6 +147,15 @@ function* runStatement(statement: Statement, running: Running): Execution {
   }
 }
 
+function* runQuery(query: Query, { call, check: { outside }, clock }: Running): Execution {
+  call.beginQuery();
+  yield clock.sleep(outside.lengthOf(query, call));
+  call.endQuery();
+  const returns = outside.endsEarly(query, call);
+  call.isCutShort ||= returns;
+  return returns;
+}
+
 function requestSleep({ name, ms, takesSignal }: Sleep, ctx: TaskContext): Promise<unknown> {
   return takesSignal ? ctx.waitFor(GO, { as: name, timeout: ms }) : ctx.sleep(name, ms);
 }
@@ -136,9 +165,10 @@ function requestWork(work: Work, { ctx, call, check, clock, job }: Running): Pro
   const undo = hasUndo && { undo: () => check.undoes(call, name) };
   if (is === "map") return ctx.map(job, [work, work], { as: name }).then((all) => all.toArray());
   if (is === "child") return ctx.run(job, work, { as: name, ...undo });
-  const run = () => {
+  const run = async () => {
     check.starts(call, name);
-    return perform(work, ctx.attempt, clock);
+    await perform(work, ctx.attempt, clock);
+    check.outside.noteEffect(call.id, work.effect);
   };
   return ctx.step(name, run, { retry, ...undo });
 }

@@ -88,7 +88,7 @@ export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5 | 6}`;
 export type HookInvariant = `H${1 | 2 | 3 | 4 | 5}`;
 
 /** The same in `sim/deploys`. */
-export type DeployInvariant = `D${1 | 2 | 3 | 4 | 5 | 6 | 7 | 12 | 13}`;
+export type DeployInvariant = `D${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12 | 13}`;
 
 /** The same in `sim/operator`. */
 export type TerminateInvariant = `O${1 | 2 | 3 | 4 | 5 | 6 | 7}`;

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Block, Statement, Work } from "../../../sim/deploys/program.ts";
+import type { Block, Query, Sleep, Statement, Work } from "../../../sim/deploys/program.ts";
 import { runDeploys } from "../../../sim/deploys/run-deploys.ts";
 import { builtWith } from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
@@ -32,10 +32,12 @@ function step(name: string, more: Partial<Work> = {}): Work {
 
 const charge = step("charge", { hasUndo: true });
 const pay = step("pay", { effect: "charge" });
-const night: Statement = { is: "sleep", name: "night", ms: 2_000 };
+const night: Sleep = { is: "sleep", name: "night", ms: 2_000 };
 const approval: Statement = { is: "sleep", name: "approval", ms: 2_000, takesSignal: true };
 const prices = step("prices", { is: "map" });
 const ship = step("ship");
+const week: Sleep = { is: "sleep", name: "week", ms: 4_000 };
+const query: Query = { is: "query", speed: "quick" };
 const ORDER: Block = [charge, night, ship];
 
 test("deploys: a step that is renamed and moved may leave an undo to each version", async () => {
@@ -60,7 +62,8 @@ interface KnownBug {
   readonly caughtBy: string;
   /** The old code. Default `ORDER`. */
   readonly old?: Block;
-  readonly code: Block;
+  /** The new code. Default: the old one. */
+  readonly code?: Block;
   readonly file: string;
   readonly find: string;
   readonly replace: string;
@@ -97,8 +100,8 @@ test.each<KnownBug>([
     old: [approval, night, ship],
     code: [{ is: "return" }],
     file: `${ENGINE}/divergence-records.ts`,
-    find: "return this.all().filter((step) => !step.mayBeLate",
-    replace: "return this.work().filter((step) => !step.mayBeLate",
+    find: "return this.all().filter((step) => hasPosition",
+    replace: "return this.work().filter((step) => hasPosition",
   },
   {
     name: "reading a map's results hides a ctx.since",
@@ -134,12 +137,96 @@ test.each<KnownBug>([
     find: "if (work) return describeSkip(workflow, { ...startOf(newStep), work });",
     replace: "",
   },
+  {
+    name: "time ends a pause",
+    caughtBy: "D8",
+    old: [charge, week, ship],
+    code: [charge, ship],
+    file: `${ENGINE}/divergence-records.ts`,
+    find: "diverged.skipped.includes(key)",
+    replace: "false",
+  },
+  {
+    name: "a timeout lets changed code through",
+    caughtBy: "D9",
+    old: [charge, { ...week, takesSignal: true }, ship],
+    code: [charge, ship],
+    file: `${ENGINE}/divergence-records.ts`,
+    find: "handler !== undefined && handler !== host.handlerDigest",
+    replace: "false",
+  },
+  {
+    name: "a sleep that the clock guards pauses unchanged code",
+    caughtBy: "D1",
+    old: [charge, { ...night, isGuarded: true }, ship],
+    file: `${ENGINE}/divergence-records.ts`,
+    find: 'record.kind === "time" ? this.#isDue(record)',
+    replace: 'record.kind === "time" ? false',
+  },
+  {
+    name: "a query hides a rename",
+    caughtBy: "D2",
+    old: [query, ...ORDER],
+    code: [query, pay, night, ship],
+    file: `${ENGINE}/divergence.ts`,
+    find: "? required : requiredOfAll",
+    replace: "? requiredOfAll : requiredOfAll",
+  },
+  {
+    name: "a query sees the workflow's own work",
+    caughtBy: "D10",
+    old: [{ ...query, returnsOn: { effect: "charge" } }, ...ORDER],
+    file: `${ENGINE}/divergence.ts`,
+    find: " || isUnconfirmed(workflow, step)",
+    replace: "",
+  },
+  {
+    name: "a workflow sleeps without a replay",
+    caughtBy: "D11",
+    old: [query, ...ORDER],
+    file: `${ENGINE}/loop.ts`,
+    find: "...sleep, ...replayNow,",
+    replace: "...sleep,",
+  },
+  {
+    name: "a deleted user pauses a workflow",
+    caughtBy: "D1",
+    old: [{ ...query, returnsOn: "deletion" }, ...ORDER],
+    file: `${ENGINE}/divergence.ts`,
+    find: "!step.mayBeLate || isUnconfirmed(workflow, step)",
+    replace: "true",
+  },
+  {
+    name: "skipped work gets no warning",
+    caughtBy: "D6",
+    old: [{ ...query, returnsOn: "deletion" }, ...ORDER],
+    file: `${ENGINE}/divergence-report.ts`,
+    find: "else if (!pathToReturn?.skips(work)) continue;",
+    replace: "else continue;",
+  },
+  {
+    name: "a query that has become slow pauses for ever",
+    caughtBy: "I15",
+    old: [
+      {
+        is: "all",
+        branches: [
+          [{ ...query, speed: "declines" }, step("load"), step("check"), night],
+          [{ ...query, speed: "recovers" }, ship],
+        ],
+      },
+    ],
+    file: `${ENGINE}/divergence.ts`,
+    find: "Math.min(pausedMs, SLOW_IO_MS_MAX)",
+    replace: "0",
+  },
 ])(
   "deploys: the simulation finds that $name",
-  async ({ name, caughtBy, old = ORDER, code, ...edit }) => {
+  async ({ name, caughtBy, old = ORDER, code = old, ...edit }) => {
     const built = await builtWith({ name, edits: [edit] }, "sim/deploys/run-deploys.ts");
     const versions = [old, code] as const;
-    const types = ["a", "b", "c"].map((type) => ({ name: type, versions, changes: 1 }));
+    const changes = code === old ? 0 : 1;
+    const types = ["a", "b", "c"].map((type) => ({ name: type, versions, changes }));
     for (const seed of SEEDS) {
       const [found] = (await (built.runDeploys as typeof runDeploys)(seed, { types })).findings;
       if (!found) continue;

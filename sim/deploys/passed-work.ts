@@ -1,0 +1,41 @@
+/** Which work a replay has passed since it ended, so that a return may skip it (D1, D10, D11). */
+import type { Call } from "./call.ts";
+
+/** The successful work of one workflow. */
+export class PassedWork {
+  /** By name, the revision that has stored its success. */
+  readonly #endedAt = new Map<string, number>();
+  readonly #requestedAgain = new Set<string>();
+  /** The revision at which the last attempt began that has gone to sleep. */
+  #replayedAt = 0;
+
+  /** A map has succeeded with its last task, although its own record says so only later. */
+  succeeded(name: string, revision: number): void {
+    if (this.#endedAt.has(name)) return;
+    const ofTasks = [...this.#endedAt].flatMap(([task, at]) =>
+      task.startsWith(`${name}.`) ? at : [],
+    );
+    this.#endedAt.set(name, ofTasks.length > 0 ? Math.max(...ofTasks) : revision);
+  }
+
+  /** An attempt is over. `takenAt` is the revision at which it began. */
+  replayed(call: Call, takenAt: number, hasSlept: boolean): void {
+    if (hasSlept) this.#replayedAt = takenAt;
+    for (const name of call.requests.keys())
+      if (this.#hadEnded(name, takenAt)) this.#requestedAgain.add(name);
+  }
+
+  /** Whether etask must know that a replay has passed it. */
+  isSurelyPassed(name: string): boolean {
+    return this.#hadEnded(name, this.#replayedAt);
+  }
+
+  /** Whether it has succeeded, and no replay has passed it since, not even one that crashed. */
+  isFresh(name: string): boolean {
+    return this.#endedAt.has(name) && !this.#requestedAgain.has(name) && !this.isSurelyPassed(name);
+  }
+
+  #hadEnded(name: string, revision: number): boolean {
+    return (this.#endedAt.get(name) ?? Number.POSITIVE_INFINITY) <= revision;
+  }
+}
