@@ -23,7 +23,7 @@ export interface Request {
 export interface Code {
   readonly type: Versioned;
   readonly version: Version;
-  /** The text of the handler is that of its version, or else only a function that it calls differs. */
+  /** The handler's text. It is shared if the versions differ only in a function that it calls. */
   readonly text: Version | "shared";
 }
 
@@ -60,6 +60,7 @@ export class Call {
   #point: Point = new Set();
   #isLate = false;
   #openQueries = 0;
+  #hasQueried = false;
 
   constructor(id: string, code: Code, beganAt: number, history: Call["history"]) {
     this.id = id;
@@ -81,6 +82,7 @@ export class Call {
 
   beginQuery(): void {
     this.#openQueries += 1;
+    this.#hasQueried = true;
   }
 
   endQuery(): void {
@@ -103,6 +105,8 @@ export class Call {
   mayCatchUp(waits: readonly Recorded[]): boolean {
     const names = stepsOf(this.type.versions[this.version]).map(({ name }) => name);
     const lacking = [...this.unrequested(), ...waits];
+    // An abandoned handler runs on, and may catch up before a slow store has recorded its pause.
+    if (lacking.length === 0) return this.#hasQueried;
     return (
       this.#openQueries > 0 && lacking.every(({ statement }) => names.includes(statement.name))
     );

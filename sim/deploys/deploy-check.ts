@@ -66,8 +66,8 @@ export class DeployCheck {
   /**
    * Whether a workflow has run work of both versions, so that neither fits. It may, while a branch
    * waits in an added sleep, or if one edit removes a step with an undo and another adds one behind
-   * all recorded work. So does one for which an operator has accepted other code. Neither fits either
-   * once a query or the clock has paused it.
+   * all recorded work. So does one for which an operator has accepted other code. No version helps
+   * either once a query or the clock has paused it.
    */
   needsBothVersions(id: string): boolean {
     const order = this.#orders.get(id);
@@ -217,7 +217,7 @@ export class DeployCheck {
     const order = this.#order(root);
     if (child !== undefined) {
       if (next.state === "succeeded" && order.undoable.has(child)) order.succeeded.add(child);
-      if (next.state === "succeeded") order.passed.succeeded(child, revision);
+      order.passed.childMoved(child, next.state, revision);
       return;
     }
     const { call, takenAt = revision } = order;
@@ -262,7 +262,7 @@ export class DeployCheck {
     if (accepted.exist) return;
     if (mayLeaveOut) {
       const skipped = call.skippedAt(point);
-      const fresh = skipped.find((name) => passed.isFresh(name));
+      const fresh = skipped.find((name) => passed.isFresh(name) || passed.isUnderWay(name));
       if (fresh) fail("D10", fresh, "which no replay has passed");
       else if (call.isCutShort && skipped.length > 0) this.#count("return after a query");
       return;

@@ -1,11 +1,15 @@
 /** Which work a replay has passed since it ended, so that a return may skip it (D1, D10, D11). */
+import { isFinal } from "../../src/task/records/state.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { Call } from "./call.ts";
 
-/** The successful work of one workflow. */
+/** The work of one workflow. */
 export class PassedWork {
   /** By name, the revision that has stored its success. */
   readonly #endedAt = new Map<string, number>();
   readonly #requestedAgain = new Set<string>();
+  /** The children and tasks of maps that have started, and not ended. */
+  readonly #openTasks = new Set<string>();
   /** The revision at which the last attempt began that has gone to sleep. */
   #replayedAt = 0;
 
@@ -16,6 +20,17 @@ export class PassedWork {
       task.startsWith(`${name}.`) ? at : [],
     );
     this.#endedAt.set(name, ofTasks.length > 0 ? Math.max(...ofTasks) : revision);
+  }
+
+  /** A child, or a task of a map, has changed its state. */
+  childMoved(name: string, state: StateRecord["state"], revision: number): void {
+    if (isFinal(state)) this.#openTasks.delete(name);
+    else this.#openTasks.add(name);
+    if (state === "succeeded") this.succeeded(name, revision);
+  }
+
+  isUnderWay(name: string): boolean {
+    return [...this.#openTasks].some((task) => task === name || task.startsWith(`${name}.`));
   }
 
   /** An attempt is over. `takenAt` is the revision at which it began. */

@@ -45,7 +45,7 @@ export function reasonToDiverge(
   return end ? "a return" : "new work";
 }
 
-/** Whether a call only returns, and all that it skips follows a query and was passed by a replay. */
+/** Whether a call only returns, and skips only what follows a query and a replay has passed. */
 function mayEndAfterQuery({ passed }: Order, call: Call, waits: readonly Recorded[]): boolean {
   if (call.end?.by !== "return" || call.unrecorded().length > 0) return false;
   const mayBeSkipped = (step: Recorded) =>

@@ -26,7 +26,7 @@ export interface Sleep {
   readonly isGuarded?: boolean;
 }
 
-/** I/O outside of steps. One that `declines` becomes slow for good, and one that `recovers` quick. */
+/** I/O outside of steps. One that `declines` becomes slow for good; `recovers` is the reverse. */
 export interface Query {
   readonly is: "query";
   readonly speed: "quick" | "varies" | "declines" | "recovers";

@@ -29,8 +29,8 @@ const retry = { attempts: 2, delay: "300ms" } as const;
 class Bug extends Error {}
 
 /**
- * The definitions for one life of a process. If `version` is a function, the code may change between
- * two calls, as if a deploy had only changed a function that the handler calls.
+ * The definitions for one life of a process. If `version` is a function, the code may change
+ * between two calls, as if a deploy had only changed a function that the handler calls.
  */
 export function tasksOf(
   types: readonly Versioned[],

@@ -104,10 +104,10 @@ test.each<KnownBug>([
     replace: "return this.work().filter((step) => hasPosition",
   },
   {
-    name: "reading a map's results hides a ctx.since",
-    caughtBy: "D3",
+    name: "reading a map's results hides an early return",
+    caughtBy: "D2",
     old: [prices, ...ORDER],
-    code: [prices, { is: "since", name: "bank", fresh: [pay], old: [charge] }, night, ship],
+    code: [prices, { is: "return" }],
     file: `${ENGINE}/own-reads.ts`,
     find: "if (isReacting) this",
     replace: "if (false) this",
@@ -152,8 +152,8 @@ test.each<KnownBug>([
     old: [charge, { ...week, takesSignal: true }, ship],
     code: [charge, ship],
     file: `${ENGINE}/divergence-records.ts`,
-    find: "handler !== undefined && handler !== host.handlerDigest",
-    replace: "false",
+    find: 'record.kind === "signal") return true;',
+    replace: "false) return true;",
   },
   {
     name: "a sleep that the clock guards pauses unchanged code",
@@ -179,6 +179,17 @@ test.each<KnownBug>([
     file: `${ENGINE}/divergence.ts`,
     find: " || isUnconfirmed(workflow, step)",
     replace: "",
+  },
+  {
+    name: "a return skips a child that is under way",
+    caughtBy: "D10",
+    old: [
+      { ...query, returnsOn: "deletion" },
+      { is: "all", branches: [[step("pack", { is: "child", ms: 4_000 })], [night]] },
+    ],
+    file: `${ENGINE}/own-effects.ts`,
+    find: "?? Infinity) > confirmedUpTo(engine)",
+    replace: "?? 0) > confirmedUpTo(engine)",
   },
   {
     name: "a workflow sleeps without a replay",
