@@ -8,6 +8,9 @@
 import type { Version, Versioned } from "./changes.ts";
 import { type Statement, stepsOf } from "./program.ts";
 
+/** A replay waits at least this long for a query. */
+const GRACE_MS_MIN = 1_000;
+
 /** The names of the steps whose results or failures a handler has received. */
 export type Point = ReadonlySet<string>;
 
@@ -60,7 +63,7 @@ export class Call {
   #point: Point = new Set();
   #isLate = false;
   #openQueries = 0;
-  #hasQueried = false;
+  #hasSlowQuery = false;
 
   constructor(id: string, code: Code, beganAt: number, history: Call["history"]) {
     this.id = id;
@@ -80,9 +83,9 @@ export class Call {
     this.#isLate = false;
   }
 
-  beginQuery(): void {
+  beginQuery(ms: number): void {
     this.#openQueries += 1;
-    this.#hasQueried = true;
+    this.#hasSlowQuery ||= ms > GRACE_MS_MIN;
   }
 
   endQuery(): void {
@@ -101,12 +104,19 @@ export class Call {
     );
   }
 
+  /** Whether all records are from the same code. */
+  hasOwnHistory(): boolean {
+    const isOwn = ({ version }: Recorded) => version === this.version || this.type.changes === 0;
+    return [...this.history.values()].every(isOwn);
+  }
+
   /** Whether a query is under way, after which this code may request all that it lacks so far. */
   mayCatchUp(waits: readonly Recorded[]): boolean {
     const names = stepsOf(this.type.versions[this.version]).map(({ name }) => name);
     const lacking = [...this.unrequested(), ...waits];
     // An abandoned handler runs on, and may catch up before a slow store has recorded its pause.
-    if (lacking.length === 0) return this.#hasQueried;
+    const fitsHistory = lacking.length === 0 || this.hasOwnHistory();
+    if (this.#hasSlowQuery && fitsHistory && !this.isCutShort) return true;
     return (
       this.#openQueries > 0 && lacking.every(({ statement }) => names.includes(statement.name))
     );

@@ -297,7 +297,8 @@ export class DeployCheck {
     if (changed) this.fail("D2", id, `it ends although ${changed} has changed its kind`);
     this.#goesOn(call, end.point, `ends with a ${end.by}`);
     const points = [end, ...call.unrecorded().filter(isWork)].map(({ point }) => point);
-    const [skipped] = points.flatMap((point) => call.skippedAt(point));
+    const skips = points.flatMap((point) => call.skippedAt(point));
+    const skipped = skips.find((name) => isWork(call.history.get(name) as Recorded));
     if (skipped && end.by === "return" && !isWarned && !accepted.exist)
       this.fail("D6", id, `it has never requested ${skipped}, and gets no warning`);
   }
@@ -335,10 +336,8 @@ export class DeployCheck {
     if (reason === SLOW_QUERY) order.pausedBy = undefined;
     const byClock = waits.some(({ statement }) => statement.is === "sleep" && statement.isGuarded);
     order.needsOperator ||= reason === EARLY_RETURN || (reason !== undefined && byClock);
-    const isSameCode = ({ version }: Recorded) =>
-      version === call.version || call.type.changes === 0;
     const isByOutside = reason === SLOW_QUERY || reason === EARLY_RETURN || byClock;
-    const isOwn = !isByOutside && [...call.history.values()].every(isSameCode);
+    const isOwn = !isByOutside && call.hasOwnHistory();
     const lacksWork = call.unrequested().some(({ version }) => version !== call.version);
     if (hasDiverged && lacksWork) order.lackingWork.add(call.version);
     if (hasDiverged && isUndoing && this.#lacksOtherUndo(call)) order.lackingUndo.add(call.version);

@@ -148,8 +148,9 @@ function* runStatement(statement: Statement, running: Running): Execution {
 }
 
 function* runQuery(query: Query, { call, check: { outside }, clock }: Running): Execution {
-  call.beginQuery();
-  yield clock.sleep(outside.lengthOf(query, call));
+  const ms = outside.lengthOf(query, call);
+  call.beginQuery(ms);
+  yield clock.sleep(ms);
   call.endQuery();
   const returns = outside.endsEarly(query, call);
   call.isCutShort ||= returns;
