@@ -37,7 +37,10 @@ test("reference: docs/options.md is up to date, and has every option", async () 
   const named = sections.map((text) => [...text.matchAll(/^- `(\w+)`/gm)].map(([, name]) => name));
   expect(named.slice(0, 4).map((names) => names.sort())).toEqual([
     Object.keys(OPTION_TABLE).sort(),
-    await known(() => createApp({ nope: 1 } as never)),
+    // These two are accepted, but have no effect.
+    (await known(() => createApp({ nope: 1 } as never)))?.filter(
+      (name) => name !== "strict" && name !== "replay",
+    ),
     await known(() => app.createWorker({ nope: 1 } as never)),
     await known(() => serveAgent({ nope: 1 } as never)),
   ]);
