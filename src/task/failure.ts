@@ -118,7 +118,9 @@ export function failureOf(
 
 /** Notes for {@link failureOf} that an error has refused this result of a step. */
 export function noteRefusedResult(error: unknown, result: unknown): void {
-  if (isError(error)) RESULT_SHAPES.set(error, Array.isArray(result) ? "list" : "other");
+  // Only an object can stand in for an object: nothing would notice a `typeof`.
+  if (!isError(error) || typeof result !== "object") return;
+  RESULT_SHAPES.set(error, Array.isArray(result) ? "list" : "object");
 }
 
 /** A message or a stack, without the passwords of URLs. */

@@ -44,8 +44,8 @@ export interface TaskFailure {
   readonly isFinal?: boolean;
   /** @internal The fields that a `catch` has removed from a step's error, or changed. */
   readonly withheld?: readonly string[];
-  /** @internal The error has only refused the result of a step, which was a list or not. */
-  readonly resultShape?: "list" | "other";
+  /** @internal The error has only refused the result of a step, which had this shape. */
+  readonly resultShape?: "list" | "object";
   /** @internal With a codec: the whole failure, of which the other fields are a summary. */
   readonly encoded?: unknown;
 }

@@ -15,7 +15,7 @@ import type { Part } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
-import { problemRange } from "../task/keys/keyspace.ts";
+import { PAUSED_RANGE, parseProblemKey } from "../task/keys/keyspace.ts";
 import { takesFrom } from "../task/keys/names.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
 import { waitsForFix } from "../task/records/current.ts";
@@ -35,11 +35,8 @@ interface WakeDeps {
 /** Makes the paused workflows that this worker can run ready, each at most once. */
 export async function wakePaused(deps: WakeDeps, signal: AbortSignal): Promise<void> {
   const { store, runtime } = deps;
-  // The index is sorted by the time of the next try. A time beyond the longest backoff was set by
-  // an operator, and is respected.
-  const range = problemRange("paused", 0, runtime.clock.now() + REPLAY_BACKOFF_MS_MAX);
   let startRevision: Revision | undefined;
-  for await (const page of pagesOf(store, range, { limit: WAKES_PER_SECOND })) {
+  for await (const page of pagesOf(store, PAUSED_RANGE, { limit: WAKES_PER_SECOND })) {
     const since = startRevision ?? page.revision;
     startRevision = since;
     // A newer entry belongs to a workflow that has paused again since this pass began.
@@ -64,6 +61,9 @@ async function transactionsToWake(deps: WakeDeps, entry: Entry): Promise<Part[]>
   if (!listed || !registry.find(listed.name)) return [];
   const task = await readTask(store, listed.id);
   if (!task || !waitsForFix(task.state)) return [];
+  // Unless a mistake has paused it, a time beyond the longest backoff was set by an operator.
+  const dueInMs = (parseProblemKey(entry.key)?.at ?? 0) - runtime.clock.now();
+  if (dueInMs > REPLAY_BACKOFF_MS_MAX && task.state?.error?.code !== "STEP_MISUSED") return [];
   if (!takesFrom(options.queues, positionOf(task.spec, task.state).queue)) return [];
   return [promotePart(entry, task, runtime.clock.now())];
 }

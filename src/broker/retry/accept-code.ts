@@ -23,7 +23,7 @@ import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { isTexts } from "../../task/records/record-schema.ts";
 import { WITH_STEPS } from "../../task/records/task-format.ts";
-import { leavesOutWork } from "../../task/steps/divergence-text.ts";
+import { readLeftOut } from "../../task/steps/divergence-text.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import {
   type DivergenceFacts,
@@ -167,7 +167,7 @@ function withAccepted(
 
 /**
  * Cautions that the new step may be the recorded one under another name. A replay cannot tell a
- * renamed step from a new one, so only a person knows.
+ * renamed step from a new one, so only a person knows. Nor can it tell what a query asks.
  */
 async function cautionsOf(
   store: Store,
@@ -175,13 +175,19 @@ async function cautionsOf(
   mismatch: PathDivergence,
 ): Promise<string[]> {
   const { requested, recorded } = mismatch;
-  if (requested === undefined || !(await leavesOutWork(store, task.id, mismatch))) return [];
+  const { isWork, followsIo } = await readLeftOut(store, task.id, mismatch);
   const [newName, oldName] = [shown(requested), shown(recorded)];
   // The replay of a workflow that is being undone starts no step, so it repeats no work.
   const harm = isUndoing(task.state) ? "is not undone" : "would be done again";
-  return [
+  const ofRename =
     `If ${newName} is the step ${oldName} under a new name, its work ${harm}. Deploy it with ` +
-      `formerly: [${oldName}] instead.`,
+    `formerly: [${oldName}] instead.`;
+  const ofQuery =
+    `If the code asks whether ${oldName} is done, the workflow may end without its remaining ` +
+    "steps. Put that query into a step behind ctx.since instead.";
+  return [
+    ...(isWork && requested !== undefined ? [ofRename] : []),
+    ...(isWork && followsIo && !isUndoing(task.state) ? [ofQuery] : []),
   ];
 }
 

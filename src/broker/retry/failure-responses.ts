@@ -13,7 +13,7 @@ import { type EndedRun, endOfStep, hasDoneWork, type StepEnd, startedAfter } fro
 
 /** The steps that the warning names, by their keys. */
 export interface FailureResponses {
-  /** The failed steps and timed-out waits that the retry runs again. */
+  /** The failed steps and timed-out waits that the retry runs again, or that are resolved. */
   readonly failures: readonly string[];
   /** The steps that have done work after one of those failures. */
   readonly responses: readonly string[];
@@ -32,13 +32,15 @@ export function failureResponses(
   const respondsTo = (key: string, failure: string) => {
     // `handles` lists the failed steps in response to which the handler requested this step.
     const { handles = [] } = run.records.get(key)?.record ?? {};
-    return handles.includes(failure) || startedAfter(run, key, endOfStep(run, failure) as StepEnd);
+    const end = run.resolvedEnds?.get(failure) ?? (endOfStep(run, failure) as StepEnd);
+    return handles.includes(failure) || startedAfter(run, key, end);
   };
-  const failures = reruns.filter(
-    (key) => endOfStep(run, key)?.hasSucceeded === false || hasTimedOut(run, key),
-  );
+  const resolved = [...(run.resolvedEnds?.keys() ?? [])];
+  const failures = reruns
+    .filter((key) => endOfStep(run, key)?.hasSucceeded === false || hasTimedOut(run, key))
+    .concat(resolved);
   const stepsWithEffects = [...keeps, ...reruns].filter(
-    (key) => hasDoneWork(run, key) && !undone.includes(key),
+    (key) => hasDoneWork(run, key) && !undone.includes(key) && !resolved.includes(key),
   );
   const responses = stepsWithEffects.filter((key) =>
     failures.some((failure) => respondsTo(key, failure)),

@@ -9,6 +9,8 @@ import { leftoverTasks } from "../../task/read/leftover-tasks.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { isPaused } from "../../task/steps/paused.ts";
+import { readHistoryNotes } from "../../task/steps/step-record.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { because, type WhyCode, type WhyReason, withDetails, withStep } from "./reason.ts";
 import { TASK_STEPS } from "./task-steps.ts";
@@ -41,7 +43,9 @@ export async function whyUndoBlocked(
   explain: (task: StoredTask) => Promise<readonly WhyReason[]>,
 ): Promise<readonly WhyReason[]> {
   const { id, state } = task;
-  if (isBlocked(task, reasons)) return [noUndoHint(id, "Its undos")];
+  if (isBlocked(task, reasons) && !(await getsToUndos(store, task))) {
+    return [noUndoHint(id, "Its undos")];
+  }
   if (!state || !hasSteps(state) || !cancelsSteps(state)) return [];
   let explained = 0;
   for await (const step of leftoverTasks(store, id, READ_MAX)) {
@@ -62,6 +66,16 @@ function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolea
   const hasAny = (codes: readonly WhyCode[]) => reasons.some(({ code }) => codes.includes(code));
   if (!isUndoing(state)) return hasAny(NO_CODE);
   return state.asleep?.failing !== undefined || hasAny(OBSTACLES);
+}
+
+/** Whether a workflow was paused after its handler had requested every step that has an undo. */
+async function getsToUndos(store: Store, { id, state }: StoredTask): Promise<boolean> {
+  if (!isPaused(state) || isUndoing(state)) return false;
+  // Should misuse keep a cancel from its undos after all, the hint comes then.
+  if (state?.error?.code === "STEP_MISUSED") return true;
+  const { diverged } = await readHistoryNotes(store, id);
+  const isCurrent = diverged?.is === "path" && diverged.takenAt === state?.takenAt;
+  return isCurrent && diverged.undosAtRisk.length === 0;
 }
 
 /** Skipping undos leaves work in place, so the command only shows the steps. */

@@ -3,6 +3,7 @@
  * reading one can be refused instead of giving `undefined`. The list has no user data.
  */
 import { lostGettersOf } from "../../base/events/lost-getters.ts";
+import { LOST_CLASS } from "../../base/values/payload.ts";
 
 /** The getters that the objects of a result have lost. */
 export interface LostGetterList {
@@ -47,7 +48,10 @@ export function withLostGetters(
   const visit = (value: unknown): void => {
     if (typeof value !== "object" || value === null || count === classes.length) return;
     const digit = Number.parseInt(classes.charAt(count++), RADIX);
-    for (const [name, each] of accessors[digit - 1] ?? []) {
+    const ofClass = accessors[digit - 1];
+    // So a further step that returns this object lists the getters too.
+    if (ofClass) Object.defineProperty(value, LOST_CLASS, { value: ofClass });
+    for (const [name, each] of ofClass ?? []) {
       // Every `await` looks for `then`.
       if (name !== "then" && !(name in value)) Object.defineProperty(value, name, each);
     }

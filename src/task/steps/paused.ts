@@ -25,6 +25,11 @@ export const UNDOS_GIVEN_UP = {
 const BACKOFF_MS_MIN = 1_000;
 /** The longest delay between two replays of a paused workflow. */
 export const REPLAY_BACKOFF_MS_MAX = 300_000;
+/**
+ * The delay after a mistake in the code. The same code would only repeat what it does outside of
+ * steps, so the workflow waits for a starting worker or a manual retry instead.
+ */
+export const MISTAKE_DELAY_MS: number = 365 * 86_400_000;
 /** While workers have different releases, tries are this many times as frequent. */
 const DEPLOY_SPEEDUP = 10;
 /** A replay that does not match its history is reported once its pause has lasted this long. */
@@ -57,7 +62,8 @@ export function pauseDelayMs(
 
 /** The shorter delay that applies while a worker of another release could take the next try. */
 export function deployDelayMs(usualMs: number): number {
-  return Math.max(BACKOFF_MS_MIN, Math.ceil(usualMs / DEPLOY_SPEEDUP));
+  const backoffMs = Math.min(usualMs, REPLAY_BACKOFF_MS_MAX);
+  return Math.max(BACKOFF_MS_MIN, Math.ceil(backoffMs / DEPLOY_SPEEDUP));
 }
 
 /** Whether a pause is normal so far: in a rolling deploy, old code meets new histories. */

@@ -4,12 +4,12 @@
  * step starts, and its replays get the same. Constant defaults are not stored: they may be secrets.
  */
 import { isDeepStrictEqual } from "node:util";
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { remember } from "../../base/collections/remember.ts";
 import { publish } from "../../base/events/events.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { copyJson, encodeJson } from "../../base/values/json.ts";
 import { isPlain, JSON_DEPTH_MAX } from "../../base/values/payload.ts";
-import { parseWith } from "../../task/define/input.ts";
-import type { RegisteredTask } from "../../task/define/task.ts";
 import { RACE_MARKER } from "../../task/keys/step-keys.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { currentKey } from "../../task/steps/forgotten-steps.ts";
@@ -24,10 +24,14 @@ export type Generated = ReadonlyMap<string, unknown>;
 type Visit = (path: string, value: unknown, stored: unknown) => unknown;
 
 const RECORDED_BYTES_MAX = 262_144;
-/** Seconds or milliseconds since 1970 are at least this. */
-const TIMESTAMP_MIN = 1e9;
+/** A day, or the seconds or milliseconds since 1970. */
+const TIME = /(?<![\da-f])(?:(\d{4}-\d\d-\d\d)|([12]\d{9})(\d{3})?(?![\da-f]))/;
+const RECENT_MS = 2 * 86_400_000;
+const RANDOM_MAX = 1_000;
 const PATH_LENGTH_MAX = 200;
 
+/** By schema: the paths at which two validations have differed. A coin may show one side twice. */
+const randomFields = new WeakMap<object, Map<string, true>>();
 const warnedTypes = new Set<string>();
 
 /** The values that an earlier call of the handler has recorded. `prefix` is as for its steps. */
@@ -51,21 +55,28 @@ export function withRecorded(input: unknown, stored: unknown, values?: Generated
 }
 
 /**
- * Finds the fields that a second validation fills in differently. A new time always counts, since
- * two validations may read the same one.
+ * Finds the fields that a second validation fills in differently, or once did. A new time counts
+ * too, since two validations may read the same one. But an asynchronous schema may have looked a
+ * time up, along with other fields that a replay gets afresh. There only a recent time counts.
  */
 export async function findGenerated(
-  task: RegisteredTask,
+  schema: StandardSchemaV1,
   input: unknown,
   stored: unknown,
+  now: number,
 ): Promise<Generated | undefined> {
   const changed = changedFields(input, stored);
   if (changed.size === 0) return undefined;
-  const second = await parseWith(task.input, "input", copyJson(stored)).catch(() => input);
-  const again = changedFields(second, stored);
+  const second = schema["~standard"].validate(copyJson(stored));
+  const again = changedFields(Object(await second).value ?? input, stored);
+  const random = randomFields.get(schema) ?? new Map<string, true>();
+  randomFields.set(schema, random);
   const generated = new Map<string, unknown>();
-  for (const [path, { value, isNewTime }] of changed) {
-    if (!isNewTime && isDeepStrictEqual(value, again.get(path)?.value)) continue;
+  for (const [path, { value, time }] of changed) {
+    if (!isDeepStrictEqual(value, again.get(path)?.value)) remember(random, path, true, RANDOM_MAX);
+    const isNewTime =
+      time !== undefined && (!(second instanceof Promise) || Math.abs(time - now) < RECENT_MS);
+    if (!isNewTime && !random.has(path)) continue;
     // The handler may change a date before its first step.
     generated.set(path, value instanceof Date ? new Date(value) : value);
   }
@@ -103,22 +114,25 @@ function warnOfChange({ id, name }: SpecRecord, path: string): void {
   publish("etask:task:input-changed", { id, name, field: shortened(path, PATH_LENGTH_MAX) });
 }
 
-/** The fields that the schema has added or converted. */
+/** The fields that the schema has added or converted. `time` is set if it has added one. */
 function changedFields(input: unknown, stored: unknown) {
-  const fields = new Map<string, { readonly value: unknown; readonly isNewTime: boolean }>();
+  const fields = new Map<string, { readonly value: unknown; readonly time: number | undefined }>();
   mapFields(input, stored, (path, value, given) => {
+    const time = timeIn(given) === undefined ? timeIn(value) : undefined;
     // Each validation may create a function anew.
-    if (typeof value !== "function") {
-      fields.set(path, { value, isNewTime: isTime(value) && !isTime(given) });
-    }
+    if (typeof value !== "function") fields.set(path, { value, time });
     return value;
   });
   return fields;
 }
 
-function isTime(value: unknown): boolean {
-  if (typeof value === "string") return /^(\d{4}-\d\d-\d\d|\d{10,13}$)/.test(value);
-  return value instanceof Date || (typeof value === "number" && value >= TIMESTAMP_MIN);
+/** The time in a date, a number or a text, if it may have one. */
+function timeIn(value: unknown): number | undefined {
+  if (value instanceof Date) return value.getTime();
+  if (typeof value !== "string" && typeof value !== "number") return undefined;
+  const [, day, seconds, ms] = TIME.exec(String(value)) ?? [];
+  if (day) return Date.parse(day);
+  return seconds ? Number(seconds + (ms ?? "000")) : undefined;
 }
 
 /**

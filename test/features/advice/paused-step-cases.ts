@@ -70,6 +70,7 @@ async function fixDeploy(
 export const PAUSED_STEPS: TaskStepCases<
   | "renameStep"
   | "guardChange"
+  | "guardQuery"
   | "fitHistory"
   | "keepOldStep"
   | "restorePath"
@@ -94,6 +95,31 @@ export const PAUSED_STEPS: TaskStepCases<
     };
     const versions = [repeats, renamed, guarded(repeats, renamed)] as const;
     await fixDeploy(stage, versions, { waitsForNewOrder: true });
+    return step();
+  },
+  async guardQuery(stage, step) {
+    const deploy = await startDeploys(stage);
+    const isPaid = () => stage.world.clock.sleep(5).then(() => stage.effects.includes("charge"));
+    const orderWith = (check: (ctx: TaskContext) => Promise<boolean>) =>
+      defineTask({
+        name: "order",
+        queue: SHOP,
+        async run(_: undefined, ctx: TaskContext) {
+          if (await check(ctx)) return;
+          await ctx.step("charge", () => stage.effect("charge"));
+          await ctx.sleep("packing", "20s");
+          await ctx.step("ship", () => stage.effect("ship"));
+        },
+      });
+    await deploy([orderWith(isPaid)]);
+    await stage.app.tasks.enqueue("order", undefined, { id: "a", queue: SHOP });
+    await stage.skip("10m");
+    await stage.finding("replay-failed");
+    const plan = await stage.app.tasks.retry("a", { acceptCode: true, dryRun: true });
+    expect(plan.cautions).toEqual([expect.stringContaining("without its remaining steps")]);
+    await deploy([orderWith(async (ctx) => ctx.since("check") && ctx.step("paid?", isPaid))]);
+    await stage.skip("2m");
+    expect([await stage.stateOf("a"), stage.effects]).toEqual(["succeeded", ["charge", "ship"]]);
     return step();
   },
   async fitHistory(stage, step) {

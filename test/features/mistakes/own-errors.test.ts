@@ -76,6 +76,7 @@ test.each<[string, Charge]>([
   const paused = { state: "scheduled", error: { code: "STEP_MISUSED" } };
   expect(await world.drive(handle.state())).toMatchObject(paused);
   charge = () => {};
+  await world.drive(handle.retry());
   expect(await world.drive(handle.result())).toBe("shipped");
   expect(did).toEqual(["shipped"]);
 });

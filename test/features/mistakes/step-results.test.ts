@@ -12,7 +12,9 @@ class User {
   }
 }
 
+const load = (ctx: TaskContext) => ctx.step("load", () => new User());
 const loadUser = defineTask({ name: "load-user", run: () => new User() });
+const findUser = defineTask({ name: "find-user", run: (_: undefined, ctx) => load(ctx) });
 const post = defineTask({ name: "post", run: () => new Response("ok") });
 const echo = defineTask({ name: "echo", run: (input: unknown) => input });
 
@@ -34,7 +36,7 @@ async function paid(first: Code) {
       return result ?? "shipped";
     },
   });
-  const app = await world.app([order, loadUser, post, echo]);
+  const app = await world.app([order, loadUser, findUser, post, echo]);
   await world.drive(app.createWorker({ awake: 0 }).start());
   const handle = await world.drive(order.delay(undefined));
   await world.clock.advance("10m");
@@ -58,7 +60,7 @@ const SHIPPED = { state: "succeeded", result: "shipped" };
 const UNSTORABLE: [string, (ctx: TaskContext) => Promise<unknown>][] = [
   ["a Response", (ctx) => ctx.step("card", () => new Response("ok"))],
   ["a list with a Map", (ctx) => ctx.step("card", () => [new Map()])],
-  ["a text that is too large", (ctx) => ctx.step("card", () => "x".repeat(300_000))],
+  ["a result that is too large", (ctx) => ctx.step("card", () => ["x".repeat(300_000)])],
   ["the Response of a child", (ctx) => ctx.run(post, undefined, { as: "card" })],
 ];
 
@@ -111,6 +113,13 @@ test.each<[string, (result: never, ctx: TaskContext) => unknown]>([
   expect(await order.outcome()).toMatchObject({ state: "failed", did: ["released"] });
 });
 
+test("result: a text that is too large fails past a catch, even unread", async () => {
+  await using order = await paid((ctx, note) =>
+    ctx.step("card", () => "x".repeat(300_000)).catch(() => ctx.step("wallet", note("wallet"))),
+  );
+  expect(await order.outcome()).toMatchObject({ state: "failed", did: ["released"] });
+});
+
 test("result: a list that could not be stored is still a list", async () => {
   await using order = await paid(async (ctx) =>
     Array.isArray(await ctx.step("rows", () => [new Map()])),
@@ -125,11 +134,11 @@ test("result: a deploy that adds the read pauses the workflow", async () => {
   expect(await order.outcome()).toMatchObject({ ...PAUSED, did: [] });
 });
 
-const load = (ctx: TaskContext) => ctx.step("load", () => new User());
-
 test.each<[string, (ctx: TaskContext) => Promise<User>]>([
   ["a step", load],
   ["a child", (ctx) => ctx.run(loadUser, undefined)],
+  ["a child workflow's step", (ctx) => ctx.run(findUser, undefined)],
+  ["an earlier step", (ctx) => load(ctx).then((user) => ctx.step("pick", () => user))],
   [
     "an item among plain objects",
     async (ctx) => {
@@ -149,6 +158,7 @@ test.each<[string, (ctx: TaskContext) => Promise<User>]>([
   expect(outcome).toMatchObject({ ...PAUSED, did: [] });
   expect(outcome.error?.message).toMatch(/without its getter isBlocked\. Read its fields/);
   order.deploy(payOut((user) => user.blockedAt !== null));
+  await order.world.drive(order.app.createWorker().start());
   expect(await order.outcome()).toMatchObject({ ...SHIPPED, did: [] });
 });
 
@@ -160,6 +170,31 @@ test("getter: a pause lets a running step end, and its end is no permission to g
     await Promise.all([ctx.step("pack", slow), payOut()]);
   });
   expect(await order.outcome()).toMatchObject({ ...PAUSED, did: ["packed"] });
+  await order.world.drive(order.handle.retry());
+  expect(await order.outcome()).toMatchObject({ ...PAUSED, did: ["packed"] });
+});
+
+test("getter: a pause does not repeat the handler's work outside of steps", async () => {
+  await using order = await paid(async (ctx, note) => {
+    const user = await load(ctx);
+    note("posted")();
+    return user.isBlocked;
+  });
+  await order.world.clock.advance("2d");
+  expect(await order.outcome()).toMatchObject({ ...PAUSED, did: ["posted"] });
+  const { reasons } = await order.world.drive(order.app.tasks.why(order.handle.id));
+  const text = expect.stringContaining("It is replayed when a worker starts");
+  // Its undos can run, so nothing advises a cancel without them.
+  expect(reasons).toMatchObject([{ text }]);
+});
+
+test("getter: with atMostOnce, the workflow fails instead", async () => {
+  await using world = createWorld();
+  const run = async (_: undefined, ctx: TaskContext) => (await load(ctx)).isBlocked;
+  const payout = defineTask({ name: "payout", atMostOnce: true, run });
+  await world.drive((await world.app([payout])).createWorker().start());
+  const end = await world.drive((await payout.delay(undefined)).settle());
+  expect(end).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" } });
 });
 
 test("getter: a cancel ends a paused workflow, with its undos", async () => {

@@ -131,9 +131,9 @@ test.for([
   const flow = defineTask({
     name: "flow",
     run: async (kind: string, ctx) => {
-      if (kind === "step") await ctx.step("send", (): unknown => result());
-      if (kind === "child") await ctx.run(send, null);
-      if (kind === "chunk") await ctx.map(send, [null, null], { chunk: 2 });
+      if (kind === "step") return ctx.step("send", (): unknown => result());
+      if (kind === "child") return ctx.run(send, null);
+      return ctx.map(send, [null, null], { chunk: 2 });
     },
   });
   const { planOf } = await started(world, [send, flow]);

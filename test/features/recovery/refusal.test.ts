@@ -143,6 +143,25 @@ test("followers: a resolve takes from, but only for a later step", async () => {
   expect(done).toEqual(["declined", "receipt"]);
 });
 
+test("refusal: a resolve warns of a refund too, also with from, and takes rerun", async () => {
+  await using world = createWorld();
+  const refunding = ({ note, flaky }: Shop) =>
+    flow(async (ctx) => {
+      await ctx.step("charge", note("charge"));
+      await ctx.step("ship", flaky("ship")).catch(async (error) => {
+        await ctx.step("refund", note("refund"));
+        throw error;
+      });
+    });
+  const { tasks, done, settle } = await failed(world, ["flow"], (shop) => [refunding(shop)]);
+  const given = { step: "ship", result: null };
+  const resolving = tasks.resolve("flow", { ...given, from: "refund" });
+  await expect(resolving).rejects.toThrow(/keeps "charge", although "refund" ran after/);
+  await tasks.resolve("flow", { ...given, rerun: ["charge"] });
+  await settle();
+  expect(done).toEqual(["charge", "refund", "charge"]);
+});
+
 test("followers: work after a timeout counts only if the retry repeats the wait", async () => {
   await using world = createWorld();
   const approval = ({ mail, flaky }: Shop) =>

@@ -393,6 +393,22 @@ describe("a manual retry", () => {
     expect(await s.end(await s.until(handle.retry(options)))).toBe(`succeeded: ${mails}`);
   });
 
+  test("repeats a task that a catch has cancelled", async () => {
+    let isMended = false;
+    await using s = await shop(async (ctx) => {
+      const expiry = await mail.delay("expired", { in: "1m" });
+      await ctx
+        .step("grant", () => isMended || refuse())
+        .catch((error) => expiry.cancel().then(() => Promise.reject(error)));
+      await ctx.sleep("trial", "2m");
+    });
+    await s.startWorker();
+    const handle = await s.start();
+    await s.end(handle);
+    isMended = true;
+    expect(await s.end(await s.until(handle.retry()))).toBe("succeeded: expired");
+  });
+
   test("repeats an awaited task that may be why the workflow has failed", async () => {
     await using s = await shop(async (ctx) => {
       const [handle] = await mail.delayMany(["bounces", "b"]);

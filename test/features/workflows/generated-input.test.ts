@@ -34,6 +34,7 @@ test.each<[string, (now: () => number) => z.ZodType, unknown]>([
   ["an id of an async schema", () => z.object({ id: id() }).refine(async () => true), {}],
   ["a date", (now) => z.object({ at: z.date().default(() => new Date(now())) }), {}],
   ["a day", (now) => z.string().default(() => new Date(now()).toJSON().slice(0, 10)), undefined],
+  ["a time in an id", (now) => z.string().default(() => `order-${now()}`), undefined],
   ["seconds", (now) => z.object({ at: z.number().default(() => now() / 1_000) }), {}],
   ["an expiry", (now) => z.object({ ttl: z.number().transform((ms) => now() + ms) }), { ttl: 9 }],
 ])("generated input: every replay gets %s", async (_, schemaOf, given) => {
@@ -43,6 +44,27 @@ test.each<[string, (now: () => number) => z.ZodType, unknown]>([
   await t.run(order, given);
   expect(seen.length).toBeGreaterThan(2);
   expect(seen).toEqual(seen.map(() => seen[0]));
+});
+
+test("generated input: a time that the schema looks up stays fresh", async () => {
+  let paidUntil = "2020-01-01";
+  const { order, seen } = orderWith(z.string().transform(async (id) => ({ id, paidUntil })));
+  await using t = await testApp({ tasks: [order] });
+  const handle = await order.delay("anna");
+  await t.skip("1d");
+  paidUntil = "2099-01-01";
+  await t.until(handle.result());
+  expect(seen.at(-1)).toEqual({ id: "anna", paidUntil });
+});
+
+test("generated input: a field that has differed once is always recorded", async () => {
+  const coins = [true, false, true, true];
+  const { order, seen } = orderWith(z.boolean().default(() => coins.shift() ?? false));
+  await using t = await testApp({ tasks: [order], worker: { awake: "1s" } });
+  await t.run(order, undefined);
+  coins.splice(0, 4, true, true);
+  await t.run(order, undefined);
+  expect(seen).toEqual([true, true, true, true]);
 });
 
 test("generated input: constants and conversions are not stored", async () => {

@@ -45,6 +45,7 @@ test.each<[string, Code]>([
   );
   expect(await order.why()).toMatchObject({ code: "replay-failed", text });
   order.deploy(paid(inOrder("a", "b")));
+  await order.world.drive(order.app.createWorker().start());
   expect(await order.end()).toEqual({ state: "succeeded" });
   expect(order.done).toEqual(["charge", "a", "b"]);
 });

@@ -57,7 +57,7 @@ function guardGetters(
 
 /**
  * Whether a step's failure must end the workflow, as if no `catch` were there: the step has had its
- * effect, and its undo cannot run without its result. After the end, a person can resolve the step.
+ * effect, and nothing can stand in for its result. After the end, a person can resolve the step.
  */
 export function isFatalResult(step: Step, error: unknown): boolean {
   return refusalOf(step, error) !== undefined && !hadGoneOn(step.engine);

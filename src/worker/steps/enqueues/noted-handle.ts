@@ -23,6 +23,12 @@ export function notedHandle(
     const read = handle[name].bind(handle) as Method;
     replace(handle, name, (options: never) => read(options).finally(() => notes.onRead(note)));
   }
+  // A `catch` may cancel the task. A manual retry then needs another.
+  const cancel = handle.cancel.bind(handle);
+  replace(handle, "cancel", (options: never) => {
+    note.isSpent = 1;
+    return cancel(options);
+  });
   return handle;
 }
 
