@@ -58,12 +58,15 @@ test("generated input: a time that the schema looks up stays fresh", async () =>
 });
 
 test("generated input: a field that has differed once is always recorded", async () => {
-  const coins = [true, false, true, true];
+  let coins: boolean[] = [];
   const { order, seen } = orderWith(z.boolean().default(() => coins.shift() ?? false));
   await using t = await testApp({ tasks: [order], worker: { awake: "1s" } });
-  await t.run(order, undefined);
-  coins.splice(0, 4, true, true);
-  await t.run(order, undefined);
+  // The first coin is for the check at the enqueue.
+  for (coins of [
+    [true, true, false],
+    [true, true, true],
+  ])
+    await t.run(order, undefined);
   expect(seen).toEqual([true, true, true, true]);
 });
 
