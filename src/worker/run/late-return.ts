@@ -17,6 +17,9 @@ import type { Engine } from "../steps/engine/step.ts";
  * The exception is a child workflow with undos. If it was cancelled, or an ancestor was cancelled
  * or has ended, it must undo its steps although it has returned. This then returns the outcome
  * `cancelled`. It asks the store, because a cancel takes time to reach the child's worker.
+ *
+ * A cancelled workflow with undos that returns `again()` or `snooze()` has no result, and ends in
+ * the same way.
  */
 export async function cancelAfterReturn(
   { host, journal }: Engine,
@@ -24,7 +27,8 @@ export async function cancelAfterReturn(
 ): Promise<Outcome | undefined> {
   const { store, runtime, spec, attempt } = host;
   // `state.undo` is set once a step with an undo has begun.
-  if (!spec.parent || !attempt.state.undo) return undefined;
+  if (!attempt.state.undo) return undefined;
+  if (!spec.parent && !(host.cancel && isDirective(result))) return undefined;
   // `treeStopKey` exists while a workflow has ended and some of its tasks may not have.
   const ancestorKeys = tasksAbove(spec).flatMap((id) => [taskKey(id, "cancel"), treeStopKey(id)]);
   const [ownCancel, ...ancestorEntries] = await mapConcurrent(
@@ -36,7 +40,8 @@ export async function cancelAfterReturn(
   // Without a request of its own, the child is cancelled because of its parent.
   const cancel = cancelRequest
     ? cancelFacts(cancelRequest)
-    : orphanCancelReason(spec.parent.id, runtime.clock.now());
+    : spec.parent && orphanCancelReason(spec.parent.id, runtime.clock.now());
+  if (!cancel) return undefined;
   return {
     kind: "cancelled",
     // `returned` notes that the handler had a result, as opposed to a directive such as `snooze()`.

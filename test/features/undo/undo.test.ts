@@ -1,5 +1,6 @@
 import { expect, expectTypeOf, test } from "vitest";
 import type { TaskContext } from "../../../src/task/define/context.ts";
+import { again, snooze } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import type { StepContext, StepOptions, UndoContext } from "../../../src/task/define/steps.ts";
 import { type BaseTask, defineTask } from "../../../src/task/define/task.ts";
@@ -151,6 +152,25 @@ test.each([0, 3_000])(
     expect(tries).toBe(3);
   },
 );
+
+test.each([
+  ["again()", () => again(undefined)],
+  ["snooze()", () => snooze("1m")],
+])("undo: after a cancel, %s leaves a running step time to end", async (_, directive) => {
+  await using t = await started(async (ctx, { did, sleep }) => {
+    const takes = (name: string, ms: number) =>
+      ctx.step(name, () => sleep(ms).then(() => did.push(name) && `${name}!`), {
+        undo: (result) => void did.push(`undo ${result}`),
+      });
+    await Promise.race([takes("fast", 500), takes("slow", 1_500)]);
+    return directive();
+  });
+  await t.world.clock.advance(100);
+  await t.task.cancel();
+  expect(await t.end()).toEqual({ state: "cancelled" });
+  expect(t.did.slice(0, 2)).toEqual(["fast", "slow"]);
+  expect(t.did.slice(2).sort()).toEqual(["undo fast!", "undo slow!"]);
+});
 
 test("undo: a try of a loser's undo that fails after a cancel counts", async () => {
   const tries: number[] = [];

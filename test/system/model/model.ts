@@ -363,7 +363,12 @@ export class Workflow {
     // An engine need not look for an event that no code waits for, as long as none follows it.
     const isLast = this.#steps.every((step) => step === event.step || !step.open || step.resting);
     const mayStay = isLast || agenda.comesFirst(`cancel ${this.path}`, event.key);
-    if (event.step.resting && agenda.follows && mayStay && !agenda.find(event.key, timing)) return;
+    if (event.step.resting && agenda.follows && mayStay && !agenda.find(event.key, timing)) {
+      // It may still be delivered later, such as before a further try of another loser.
+      const callOff = agenda.when(event.key, () => this.#deliver(event));
+      this.#planned = { choice: "resting", callOff };
+      return;
+    }
     const isNew = event.step.kind !== "race" && event.step.kind !== "cleanup";
     if (isNew && agenda.hasPassed(event.key, Math.max(event.order, event.step.order)))
       agenda.violate(`"${event.key}" has come before its turn`);
