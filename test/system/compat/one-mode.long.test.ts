@@ -31,7 +31,8 @@ async function openShop() {
     return drive(reader.tasks.get("o"));
   };
   const old = await loadRelease(PREVIOUS_RELEASE);
-  return { old, done, deploy, [Symbol.asyncDispose]: world[Symbol.asyncDispose] };
+  const retry = () => drive(reader.tasks.retry("o"));
+  return { old, done, deploy, retry, [Symbol.asyncDispose]: world[Symbol.asyncDispose] };
 }
 
 /** Does `first`, and then one more step after each of three hours. */
@@ -113,4 +114,19 @@ test("one mode: a paused workflow stays paused after a rollback with strict: tru
   expect(shop.done).toEqual(["charge"]);
   const end = await shop.deploy(shop.old, orderOf(charges), "3h", strict);
   expect([end?.state, shop.done]).toEqual(["succeeded", ["charge", ...REST]]);
+});
+
+test("one mode: after a rollback, a retry resumes a workflow that a mistake has paused", async () => {
+  const forgetful: Code = async (_, step) => {
+    await step("charge");
+    ["ship"].forEach(async (name) => void (await step(name)));
+  };
+  const mended: Code = (_, step) => step("charge").then(() => step("ship"));
+  const paused = { state: "scheduled", paused: true, error: { code: "STEP_MISUSED" } };
+  await using shop = await openShop();
+  expect(await shop.deploy(current, forgetful, "1h")).toMatchObject(paused);
+  expect(await shop.deploy(shop.old, mended, "1h")).toMatchObject(paused);
+  await shop.retry();
+  const end = await shop.deploy(shop.old, mended, "1m");
+  expect([end?.state, shop.done]).toEqual(["succeeded", ["charge", "ship"]]);
 });
