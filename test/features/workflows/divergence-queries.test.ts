@@ -116,3 +116,15 @@ test("query: one that has become slow ends its pause by itself", async () => {
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(order.done).toEqual(["mail"]);
 });
+
+test("query: a slow one ends its pause even if the other branch has a query too", async () => {
+  let ms = 5;
+  const late: Code = (kit) => kit.io(ms).then(() => kit.step("mail"));
+  const pack: Code = ({ ctx }) => ctx.step("pack", () => ms > 5 || new Promise(() => {}));
+  const other: Code = (kit) => query(kit).then(() => pack(kit));
+  await using order = await deployed(inOrder((kit) => Promise.all([late(kit), other(kit)])));
+  ms = 6_000;
+  await order.crash();
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect(order.done).toEqual(["mail"]);
+});
