@@ -16,12 +16,14 @@ import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Network } from "../network/network.ts";
 import type { Actor } from "../world/actor.ts";
+import { Incidents } from "../world/incidents.ts";
 import type { Version } from "./changes.ts";
 import type { DeployCheck } from "./deploy-check.ts";
 
 const KINDS = ["mail", "mail", "same mail", "list", "step", "sleep", "sleep"] as const;
 const RARE_KINDS = ["throw", "snooze", "added mail", "bug"] as const;
 const MAILERS = 4;
+const CRASH_CHANCE = 0.1;
 const TASK_KEY = /^task\/([^/#]+)#(spec|state)$/;
 
 type Kind = (typeof KINDS | typeof RARE_KINDS)[number];
@@ -57,6 +59,7 @@ export class Mailers {
   readonly #network: Network;
   readonly #check: DeployCheck;
   readonly #deploysMs: number;
+  #onMail = () => {};
 
   constructor(network: Network, check: DeployCheck, deploysMs: number) {
     this.#network = network;
@@ -76,6 +79,20 @@ export class Mailers {
       const start = () => user.app?.tasks.enqueue("mailer", null, { id }).catch(() => {});
       this.#network.scheduler.after(chance.between(0, this.#deploysMs / 2), start);
     }
+  }
+
+  /** Kills some workers just after they have enqueued a mail, before they can store its note. */
+  planCrashes(workers: readonly Actor[], seed: number): void {
+    const { scheduler } = this.#network;
+    const chance = chanceFor(seed, "crashes of mailers");
+    const victims = new Map(workers.map((each) => [each.name, each]));
+    const incidents = new Incidents(this.#network, victims, chance);
+    this.#onMail = () => {
+      const [actor = ""] = this.#network.writer?.process.name.split(".") ?? [];
+      if (scheduler.now >= this.#deploysMs || !chance.happens(CRASH_CHANCE)) return;
+      const crash = () => incidents.happen({ kind: "kill", actor, ms: 200, at: scheduler.now });
+      scheduler.after(chance.between(0, 2), crash);
+    };
   }
 
   /** The definitions for one life of a process. */
@@ -123,6 +140,7 @@ export class Mailers {
         const [from, text] = input as [string, string];
         const { mails } = this.#mailers.get(from) as Mailer;
         mails.set(text, (mails.get(text) ?? 0) + 1);
+        this.#onMail();
       }
     }
   }

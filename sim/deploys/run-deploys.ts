@@ -90,6 +90,7 @@ export async function runDeploys(
   else if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), DEPLOYS_MS);
   planOrders(user, { seed, network, types, check });
   mailers?.plan(user, seed);
+  if (seed % 2 === 1) mailers?.planCrashes(actors.slice(1), seed);
   if (seed % 3 === 0) planOperator(user, { seed, network, types, check });
   delayMapReads(network, chanceFor(seed, "reads"));
   planDeploys(scheduler, hosts, chanceFor(seed, "deploys"));

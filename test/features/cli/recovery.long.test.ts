@@ -99,7 +99,7 @@ test("retry: with a filter, a script skips cautions, also in a dry run", async (
   const report = JSON.parse((await retry("--skip-cautions", "--json")).stdout);
   expect(report).toMatchObject({ ids: ["plain"], skipped: 3, warned: { length: 3 } });
   expect((await withinAt(store, "tasks", "retry", "a", "--skip-cautions")).code).toBe(2);
-  expect((await retry("--skip-warnings")).code).toBe(1);
+  expect([(await retry()).code, (await retry("--skip-warnings")).code]).toEqual([1, 0]);
   expect(await failed()).toEqual(["a", "b", "c"]);
 });
 

@@ -171,9 +171,10 @@ test("plain waits: nobody waits twice for a step that is not asked for any more"
   isNew = true;
   await world.drive(handle.result());
   const took = calls.map(({ began, told }) => told - began);
-  expect(took).toHaveLength(4);
+  // The second call is the replay before the first sleep, which still has the old code.
+  const [withNewCode] = took.splice(2, 1);
   // As long as the step took the first time, and some more.
-  expect(took[1]).toBeGreaterThan(600);
-  expect(took[1]).toBeLessThan(3_000);
-  expect([took[0], ...took.slice(2)]).toEqual([300, 300, 300]);
+  expect(withNewCode).toBeGreaterThan(600);
+  expect(withNewCode).toBeLessThan(3_000);
+  expect(took).toEqual([300, 300, 300, 300]);
 });

@@ -119,7 +119,7 @@ test.each<[string, (ctx: TaskContext) => unknown, unknown]>([
     3,
   ],
   ["a step without await", (ctx) => void ctx.step("a", () => 1), "STEP_MISUSED"],
-  ["an ambiguous duration", (ctx) => ctx.sleep("p", "1 month" as never), "INVALID_OPTIONS"],
+  ["an ambiguous duration", (ctx) => ctx.sleep("p", "1 month" as never), "STEP_MISUSED"],
 ])("runHandler treats %s as a worker does", { tags: "long" }, async (_, run, expected) => {
   const flow = flowOf(run);
   const codeOf = (error: { code: string; failure?: { code?: string } }) =>

@@ -15,6 +15,10 @@ test.for([
 ] as const)("model: finds it if %s", async ([name, file, find]) => {
   const edits = [{ file: `src/broker/retry/${file}.ts`, find, replace: "" }];
   const built = await builtWith({ name, edits }, "test/system/model/rethrows.ts");
-  const { violations } = await (built as typeof import("./rethrows.ts")).playManyRethrows(1, 60);
-  expect(violations).toContainEqual(expect.stringContaining("has got the record of"));
+  // The engine pauses most such workflows by itself, so few programs show the fault.
+  for (let seed = 1; seed <= 300; seed += 1) {
+    const [found] = (await (built as typeof import("./rethrows.ts")).playRethrows(seed)).violations;
+    if (found) return expect(found).toContain("has got the record of");
+  }
+  expect.fail("No seed finds it.");
 });

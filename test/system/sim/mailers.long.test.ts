@@ -15,7 +15,7 @@ test("enqueues outside of steps: none is lost or repeated in random worlds", asy
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
     crashes += played?.get("mailer after a crash") ?? 0;
   }
-  expect(crashes).toBeGreaterThan(0);
+  expect(crashes).toBeGreaterThan(5);
 });
 
 test.each([
