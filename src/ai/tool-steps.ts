@@ -108,10 +108,17 @@ export function durableExecute(turn: Turn, name: string): Execute {
  * only with what the tool itself has thrown. Any other error fails the turn.
  */
 export function withToolErrorsOnly(turn: Turn, step: () => Promise<unknown>): Promise<unknown> {
-  return turn.unlessFailed(step).catch((error) => {
+  const output = turn.unlessFailed(step).then(requireStored);
+  return output.catch((error) => {
     const thrown = thrownByTool(error);
     return thrown ? Promise.reject(thrown) : turn.fail(error);
   });
+}
+
+/** A result that could not be stored throws its step's error when it is read, as the SDK will. */
+function requireStored(output: unknown): unknown {
+  Object.getPrototypeOf(Object(output));
+  return output;
 }
 
 /** Runs `work` as a step with the `toolRetry` policy, and makes its result or error storable. */
