@@ -64,7 +64,7 @@ test("how do I: run a task inline", async () => {
 
 test("how do I: send a task to one worker", async () => {
   const { clear, clearOn, workerFor } = await load("one-worker");
-  const t = await start({ tasks: [clear] });
+  const t = await start({ tasks: [clear], worker: false });
   await workerFor(t.app, "a").start();
   const [first, second, absent] = [await clearOn("a"), await clearOn("b"), await clearOn("c")];
   await t.skip("30m");

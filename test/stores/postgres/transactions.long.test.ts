@@ -279,7 +279,8 @@ test("tx: a row whose id another task took is a failed task, and blocks no other
   await expect.poll(failed).toMatchObject([{ name: "mail", error: { code: "ID_TAKEN" } }]);
   const id = String((await failed())[0]?.id);
   expect(id).toMatch(/^refused\//);
-  await shop.app.tasks.retry(id);
+  await expect(shop.app.tasks.retry(id)).rejects.toMatchObject({ code: "RETRY_REFUSED" });
+  await shop.app.tasks.retry(id, { force: true });
   expect(await shop.app.tasks.handle(id).result()).toBe("sent to clash");
 });
 
