@@ -4,7 +4,7 @@
  *
  * - D12: a workflow that has succeeded has enqueued each of its mails.
  * - D13: it enqueues none more often than once, plus once for each attempt that was lost, threw,
- *   snoozed, or ended before the first step.
+ *   snoozed, or ended before the first step or before the store had its mail.
  */
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
@@ -138,8 +138,9 @@ export class Mailers {
       if (part === "state") this.#moved(id, state as unknown as StateRecord);
       else if (name === "mail" && createRevision === modRevision) {
         const [from, text] = input as [string, string];
-        const { mails } = this.#mailers.get(from) as Mailer;
-        mails.set(text, (mails.get(text) ?? 0) + 1);
+        const mailer = this.#mailers.get(from) as Mailer;
+        mailer.mails.set(text, (mailer.mails.get(text) ?? 0) + 1);
+        if (mailer.state && mailer.state.state !== "running") mailer.excuses += 1;
         this.#onMail();
       }
     }
