@@ -37,6 +37,11 @@ export class TcpProxy implements AsyncDisposable {
   bytesPerSecond: number = Number.POSITIVE_INFINITY;
   /** A new connection is silent for this long, as before a server that is waking up. */
   acceptAfterMs = 0;
+  /**
+   * The next connection whose client sends this text gets the server's further bytes in one piece,
+   * when the server ends it.
+   */
+  holdsRepliesAfter: string | undefined;
 
   private constructor(server: Server, target: { host: string; port: number }) {
     this.#server = server;
@@ -105,7 +110,13 @@ export class TcpProxy implements AsyncDisposable {
     const [up, down] = slow
       ? [new SlowLink(client, this.bytesPerSecond), new SlowLink(server, this.bytesPerSecond)]
       : [client, server];
+    let held: Buffer[] | undefined;
+    server.on("end", () => held && client.write(Buffer.concat(held)));
     up.on("data", (bytes: Buffer) => {
+      if (this.holdsRepliesAfter !== undefined && bytes.includes(this.holdsRepliesAfter)) {
+        this.holdsRepliesAfter = undefined;
+        held = [];
+      }
       if (this.mode !== "blackhole") server.write(bytes);
     });
     if (this.acceptAfterMs > 0) {
@@ -119,6 +130,7 @@ export class TcpProxy implements AsyncDisposable {
         this.#events.emit("dropped");
         return;
       }
+      if (held) return void held.push(bytes);
       const passed = meter?.take(bytes) ?? bytes;
       if (passed.length > 0) client.write(passed);
       // The client gets what passed before the reset: `end` flushes, a reset would discard it.

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { Connection } from "../../../src/store/postgres/connection.ts";
 import { openDriverAt } from "../../support/postgres-harness.ts";
-import { backends } from "./server-states.ts";
+import { backends, proxyFor } from "./server-states.ts";
 import { SETUPS } from "./setups.ts";
 import { noteWatch, putText } from "./support.ts";
 
@@ -38,5 +38,19 @@ describe.each(SETUPS)("$name", (setup) => {
     await expect.poll(() => backends(db.server, listens)).not.toEqual([]);
     await putText(writer, "c");
     await expect.poll(() => noted).toEqual({ keys: ["b", "c"], end: undefined });
+  });
+
+  if (setup.isPooled) return;
+
+  test("a listener connects again if its end arrives with the answer to LISTEN", async () => {
+    await using db = await setup.start();
+    await using proxy = await proxyFor(db.url);
+    proxy.holdsRepliesAfter = 'listen "';
+    await using reader = await openDriverAt(proxy.url);
+    noteWatch(reader, await putText(reader, "a"));
+    const listens = "query like 'listen %' and state = 'idle'";
+    const drop = () => backends(db.server, listens, "pid, pg_terminate_backend(pid, 60000)");
+    await expect.poll(drop).not.toEqual([]);
+    await expect.poll(() => backends(db.server, listens)).not.toEqual([]);
   });
 });
