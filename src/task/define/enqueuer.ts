@@ -6,7 +6,7 @@ import { EtaskError, messageOf } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { type HandlerHere, handlers } from "../attempts/attempt-here.ts";
 import type { ParentRecord } from "../records/records.ts";
-import type { FieldAsKey, ResolvedClaim } from "./claim.ts";
+import type { ResolvedClaim } from "./claim.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
 import type { Signal } from "./signal.ts";
@@ -17,8 +17,6 @@ export interface EnqueueRequest {
   readonly input: unknown;
   /** @internal */ readonly options: ResolvedDelayOptions;
   /** @internal */ readonly claim?: ResolvedClaim | undefined;
-  /** @internal For a warning; it is not stored. */
-  readonly fieldAsKey?: FieldAsKey;
   /** The schedule that creates the task, and the time of the run, in ms since the epoch. */
   readonly schedule?: { readonly name: string; readonly tick: number };
   /** @internal The workflow of which the task is a step. */

@@ -60,11 +60,11 @@ test("entrances: a schedule warns of what a call warns of or refuses", async () 
   // An edit keeps the stored attempts.
   await world.drive(app.schedules.edit("right", { retry: { delay: "1s" } }));
   expect(mistakes.seen).toEqual([]);
-  const mistaken = { retry: {}, whileDrained: true, input: { user: 7 }, unique: "user" };
+  const mistaken = { retry: {}, whileDrained: true };
   const wrong = defineSchedule({ name: "wrong", ...options, ...(mistaken as object) });
   await world.app([mail], { schedules: [wrong] });
   expect(new Set(mistakes.seen.map(({ kind }) => kind))).toEqual(
-    new Set(["no-attempts", "ignored-option", "key-names-field"]),
+    new Set(["no-attempts", "ignored-option"]),
   );
 });
 

@@ -53,28 +53,3 @@ test("the warning for a canvas does not name its inner task", async () => {
   for (const input of [1, 2]) await chain(t.task, t.task).delay(input, { id: "a" });
   expect(t.said).toEqual([expect.stringMatching(/^a canvas was enqueued with the id of/)]);
 });
-
-const INPUT = { userId: 1, "user-id": 1, shop: { id: 2 }, by: "email", email: "" };
-
-test.each([
-  [{ unique: "userId" }, {}, /^unique of mail is the fixed key "userId".*input\.userId/],
-  [{}, { unique: "user-id" }, /input\["user-id"\]/],
-  [{ unique: { key: "shop.id" } }, {}, /^unique\.key .*input\.shop\.id/],
-  [{ throttle: { key: "userId", per: "1m" } }, {}, /^throttle\.key/],
-  [{ debounce: { key: "userId", wait: "1m" } }, {}, /^debounce\.key/],
-])("a key that names a field warns once: %j %j", async (definition, call, text) => {
-  await using t = setUp(definition);
-  await t.task.delay(INPUT, call);
-  expect(t.said).toEqual([expect.stringMatching(text)]);
-  await t.task.delay(INPUT, call);
-  expect(t.said).toHaveLength(1);
-});
-
-test.each(["nightly", "constructor", "email", () => "userId"])(
-  "%s does not warn",
-  async (unique) => {
-    await using t = setUp({ unique });
-    for (const input of [INPUT, null, "text"]) await t.task.delay(input);
-    expect(t.said).toEqual([]);
-  },
-);
