@@ -16,6 +16,7 @@ import type { LostGetters } from "../../base/events/lost-getters.ts";
 import type { Mistake } from "../../base/events/mistakes.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { RealCost } from "../../task/define/limit-options.ts";
+import type { Snooze } from "../../task/define/outcome.ts";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
 import type { KeySource } from "../../task/steps/idempotency-key.ts";
 
@@ -103,7 +104,7 @@ export type ReturnedValue =
   | { readonly kind: "nothing" }
   | { readonly kind: "json"; readonly json: string }
   | { readonly kind: "again"; readonly input: unknown }
-  | { readonly kind: "snooze"; readonly delayMs: number; readonly reason: string | undefined }
+  | ({ readonly kind: "snooze" } & Pick<Snooze, "delayMs" | "reason" | "keepsPlace">)
   | {
       readonly kind: "retry-at";
       readonly when: { readonly delayMs: number } | { readonly at: number };

@@ -26,5 +26,6 @@ export function snoozeIfWorkerTrouble(
   // handler that wraps a command may have had effects before it got the error.
   if (!task?.onlyRunsProgram && !resolveIsolate(task?.isolate)) return undefined;
   const delayMs = pauseDelayMs(attempt.state, runtime, BACKOFF_MS_MAX);
-  return { kind: "snoozed", delayMs, pause: "worker", pausedBy: failureOf(thrown) };
+  // A whole backlog may be paused in this way and would block newer tasks, so each goes last.
+  return { kind: "snoozed", delayMs, pause: "worker", pausedBy: failureOf(thrown), goesLast: true };
 }

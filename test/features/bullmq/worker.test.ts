@@ -218,3 +218,23 @@ test("bullmq: a retry that could do harm is refused, and names the command", asy
   await app.tasks.retry(error.id, { force: true });
   expect(await job.getState()).toBe("waiting");
 });
+
+test("bullmq: a job keeps its place when it meets the limiter", async () => {
+  const { queue, work } = await open();
+  const names = Array.from({ length: 40 }, (_, n) => `job ${n}`);
+  await queue.addBulk(names.map((name) => ({ name, data: {} })));
+  const started: string[] = [];
+  const processor = async ({ name }: Job) => {
+    if (started.push(name) > 1) return;
+    await queue.rateLimit(50);
+    throw Worker.RateLimitError();
+  };
+  await next(work(processor, { limiter: { max: 100, duration: 100 } }), "completed", 2);
+  expect(started.slice(0, 2)).toEqual(["job 0", "job 0"]);
+});
+
+test("bullmq: a deduplication id may be any text", async () => {
+  const { queue } = await open();
+  const add = () => queue.add("a", { id: 1 }, { deduplication: { id: "name" } });
+  expect((await add()).id).toBe((await add()).id);
+});

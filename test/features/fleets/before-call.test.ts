@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { type Snooze, snooze } from "../../../src/task/define/outcome.ts";
+import { readTask } from "../../../src/task/read/task-reader.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 async function openWith(beforeCall: () => Snooze | undefined) {
@@ -34,4 +35,13 @@ test("beforeCall: false is an error, and makes no call", async () => {
   const handle = await cluster.task.delay();
   await expect(handle.result(WAIT)).rejects.toThrow(/beforeCall must return snooze.*got false/);
   expect(cluster.works).toEqual([]);
+});
+
+test("beforeCall: a task that it postpones keeps its place", async () => {
+  const check = vi.fn<() => Snooze | undefined>(() => snooze("1h"));
+  await using cluster = await openWith(check);
+  const first = await cluster.task.delay();
+  await until(async () => (await first.state()).state === "scheduled");
+  const stored = await readTask(cluster.app.store, first.id);
+  expect(stored?.state?.sequence).toBe(first.id);
 });

@@ -1,0 +1,74 @@
+/** Where a task stands in its queue after a snooze. */
+import { expect, test } from "vitest";
+import { defineTask, snooze, type TaskContext, type TaskOptions } from "../../../src/index.ts";
+import { createWorld, type World } from "../../support/world.ts";
+
+const BACKLOG = 20;
+
+const sleep = ({ clock }: World, ms: number) =>
+  new Promise<void>((resolve) => void clock.after(ms, resolve));
+
+test("snooze: tasks that poll do not starve a later one", async () => {
+  await using world = createWorld();
+  let polls = 0;
+  const poll = defineTask({
+    name: "poll",
+    async run(_: number) {
+      await sleep(world, 100);
+      return ++polls > 400 ? "over" : snooze("1s");
+    },
+  });
+  const later = defineTask({ name: "later", run: () => polls });
+  const app = await world.app([poll, later]);
+  await poll.delayMany(Array.from({ length: 40 }, (_, n) => n));
+  await world.drive(sleep(world, 10));
+  const handle = await later.delay();
+  await world.drive(app.createWorker({ concurrency: 1 }).start());
+  expect(await world.drive(handle.result())).toBeLessThan(80);
+});
+
+type Handler = (_: undefined, ctx: TaskContext & { snoozes?: number }) => unknown;
+const snoozesOnce: Handler = (_, { snoozes }) => (snoozes ? "done" : snooze("100ms"));
+
+/** How many tasks of a later backlog end before a task that waits once. */
+async function passedBy(run: Handler, options: TaskOptions = {}, isChild = false): Promise<number> {
+  await using world = createWorld();
+  let ended = 0;
+  const task = defineTask({
+    name: "task",
+    ...options,
+    run: (n: number | undefined, ctx) =>
+      n === undefined ? run(n, ctx) : sleep(world, 1_000).then(() => ++ended),
+  });
+  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.run(task, undefined) });
+  const app = await world.app([task, flow]);
+  const handle = await (isChild ? flow : task).delay(undefined);
+  await world.drive(sleep(world, 10));
+  await task.delayMany(Array.from({ length: BACKLOG }, (_, n) => n));
+  await world.drive(sleep(world, 10));
+  await world.drive(app.createWorker({ concurrency: 1 }).start());
+  await world.drive(handle.result());
+  return ended;
+}
+
+test.each([{}, { limit: { running: 2 } }])("snooze: a task goes last with %j", async (options) =>
+  expect(await passedBy(snoozesOnce, options)).toBe(BACKLOG),
+);
+
+test.each([{ totalTimeout: "1h" }, { limit: { running: 1 } }])(
+  "snooze: a task keeps its place with %j",
+  async (options) => expect(await passedBy(snoozesOnce, options)).toBeLessThan(BACKLOG / 2),
+);
+
+test("snooze: a child task keeps the place of its workflow", async () => {
+  expect(await passedBy(snoozesOnce, {}, true)).toBeLessThan(BACKLOG / 2);
+});
+
+test("snooze: a workflow that wakes keeps its place", async () => {
+  let tries = 0;
+  const run: Handler = async (_, ctx) => {
+    await ctx.sleep("wait", "2s");
+    await ctx.step("poll", () => (++tries === 1 ? snooze("2s") : "done"));
+  };
+  expect(await passedBy(run)).toBeLessThan(BACKLOG / 2);
+});
