@@ -45,7 +45,7 @@ const photos = counts.reduce((sum, count) => sum + count);
 
 const thumbnails = await thumbnail.delayMany([`${folder}IMG_0.jpg`, `${folder}upload.tmp`]);
 await Promise.all(thumbnails.map((task) => task.settle({ timeout: "1m" })));
-await emptyTrash.delay(undefined, { in: "30d", id: "example-empty-trash" });
+await emptyTrash.delay(undefined, { in: "30d", unique: "next-month" });
 
 // The admin page. A count that is only a lower bound gets a plus.
 const shown = (count: number, isExact: boolean) => `${count}${isExact ? "" : "+"}`;

@@ -13,14 +13,14 @@
  * once by hand. This record is the only state: a new leader continues where the last one stopped,
  * and each message appears once, not once per process. A leader that may compact removes it.
  */
+
 import { RecordMalformedError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { decodeJson } from "../base/values/json.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../store/part.ts";
-import { keyRange } from "../store/range.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
-import { HistoryLostError } from "../store/store-errors.ts";
 import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
+import { historyExists } from "../task/read/current-revision.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { encodeRecord } from "../task/records/records.ts";
 
@@ -64,7 +64,7 @@ export async function recordDenial(
 ): Promise<void> {
   const entry = await store.get(COMPACTION_KEY);
   const record = entry && readOr(entry, decodeCompaction);
-  if (!(await historyExists(store, record ?? old))) {
+  if (!(await historyExists(store, (record ?? old).revision))) {
     await write(store, entry, { ...old, by: "others" });
   } else if (!record) {
     const noted = await write(store, entry, { ...old, by: "nobody" });
@@ -95,7 +95,7 @@ export async function readDenied(
 ): Promise<(CompactionRecord & { readonly kept: boolean }) | undefined> {
   const entry = await store.get(COMPACTION_KEY);
   const record = entry && readOr(entry, decodeCompaction);
-  return record && { ...record, kept: await historyExists(store, record) };
+  return record && { ...record, kept: await historyExists(store, record.revision) };
 }
 
 /** Resolves to false if somebody else has written in between. */
@@ -109,17 +109,6 @@ async function write(
   const writes = [put(key, encodeRecord(record))];
   const [result] = await store.commit([{ guards, writes, witness: key }]);
   return result?.applied === true;
-}
-
-/** Whether the revision can still be read, which means that nobody has compacted past it. */
-async function historyExists(store: Store, { revision }: Milestone): Promise<boolean> {
-  try {
-    await store.range(keyRange(COMPACTION_KEY), { revision, limit: 1 });
-    return true;
-  } catch (error) {
-    if (error instanceof HistoryLostError) return false;
-    throw error;
-  }
 }
 
 function decodeCompaction(bytes: Uint8Array): CompactionRecord {

@@ -21,8 +21,8 @@
  * left between file and quota, new tasks are refused until etcd's members are defragmented. The
  * alternative is the alarm, which stops running tasks as well.
  *
- * Without a leader the key does not change, and no ended tasks are removed either. No task is
- * removed early to make space: only retention and a queue's `keep` say what may go.
+ * Without a leader the key does not change, and no ended tasks are removed either. Between its
+ * polls, the loop makes room by `early-removal.ts`. No other task is removed early for space.
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -33,6 +33,7 @@ import type { Store } from "../store/store.ts";
 import { type StoreUsage, usedShare } from "../store/upkeep.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
+import { EarlyRemoval } from "./early-removal.ts";
 import type { Leadership } from "./leadership.ts";
 
 const CLOSE_SHARE = 0.8;
@@ -48,6 +49,7 @@ const POLL_WITHOUT_QUOTA_MS = 60_000;
 /** Interval for a store that is half full: load can fill 30 % of a small quota within seconds. */
 const POLL_CLOSELY_MS = 1_000;
 const CLOSELY_SHARE = 0.5;
+const POLL_REMOVING_MS = 10;
 
 /** `beat/admission`: why new tasks are refused. */
 interface AdmissionRecord extends StoreUsage {
@@ -64,10 +66,12 @@ export async function runSpaceWatch(
   const { store, clock, leader } = beat;
   const { upkeep } = store;
   if (!upkeep) return;
+  const earlyRemoval = new EarlyRemoval(store, beat);
   while (!signal.aborted) {
     const usage = await upkeep.usage();
     await adjust(store, usage, { at: clock.now(), leader });
-    await pause(beat, pauseFor(usage), signal);
+    const isRemoving = usage && (await earlyRemoval.step(usage, signal));
+    await pause(beat, isRemoving ? POLL_REMOVING_MS : pauseFor(usage), signal);
   }
 }
 

@@ -42,7 +42,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { formatOf } from "../../task/records/task-format.ts";
 import { withPublishedHook } from "../moves/hook.ts";
 import { movePart } from "../moves/move.ts";
-import { readRetention } from "../queues/queue-settings.ts";
+import { readRetention } from "../moves/retention.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
 import { type EncodedSpec, hasGivenId, type SpecStamp } from "./spec.ts";
 

@@ -30,7 +30,7 @@ import { attachedKey, extractForgotten, isUndoKey } from "../../task/steps/forgo
 import { START } from "../../task/steps/history-position.ts";
 import { raceIn, readAllSteps, type StepRecord } from "../../task/steps/step-record.ts";
 import { moveWrites } from "../moves/move-writes.ts";
-import { readRetention } from "../queues/queue-settings.ts";
+import { readRetention } from "../moves/retention.ts";
 import { lastAttempt } from "./begin-run.ts";
 import { nameOfStep, undoneSteps } from "./ended-run.ts";
 import type { FailedStep, FailedWorkflow } from "./failed-step.ts";
@@ -69,7 +69,7 @@ export async function taskResolution(
     );
   }
   if (await store.get(removingKey(id))) throw new TaskNotFoundError(id);
-  const { succeededMs } = await readRetention(store, spec, positionOf(spec, ended).queue);
+  const { succeededMs, forId } = await readRetention(store, spec, positionOf(spec, ended).queue);
   // A child task keeps the time of its failure. With a later time, a timer that has fired since
   // would win a race against it.
   const at = spec.parent ? ended.at : given.resolved.at;
@@ -78,7 +78,7 @@ export async function taskResolution(
   const byHook = hookHere();
   const result = givenResultOf(id, given.result, bytesMaxOf(spec, given.bytesMax));
   const otherHooks = ended.hooks?.filter((id) => id !== byHook);
-  const changes = { ...noFailure, result, resolved: given.resolved, hooks: otherHooks };
+  const changes = { ...noFailure, result, resolved: given.resolved, hooks: otherHooks, forId };
   const state = toEnded(ended, "succeeded", at, succeededMs, changes);
   // If a schedule has started the task, the schedule's record of this run is updated.
   const run = await scheduleUpdatePart(store, spec, { isResolve: true });

@@ -35,7 +35,8 @@ import { holdingPermits } from "../limits/held-permits.ts";
 import { editPart } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
 import { readParent } from "../moves/parent-update.ts";
-import { readQueueSettings, readRetention } from "../queues/queue-settings.ts";
+import { readRetention } from "../moves/retention.ts";
+import { readQueueSettings } from "../queues/queue-settings.ts";
 import { type NamedStep, readNamedSteps } from "./open-steps.ts";
 import {
   type GivenResult,
@@ -91,13 +92,13 @@ async function resolveWholeTask(store: Store, task: StoredTask, given: GivenResu
     ...(await runningCallWarnings(store, task)),
     ...(hasSteps(current) ? [await remainingStepsWarning(store, task)] : []),
   ];
-  const { succeededMs } = await readRetention(store, spec, positionOf(spec, current).queue);
+  const { succeededMs, forId } = await readRetention(store, spec, positionOf(spec, current).queue);
   const { resolved } = given;
   const result = givenResultOf(id, given.result, bytesMaxOf(spec, given.bytesMax));
   // A child task keeps the time of its last state. With a later time, a timer that has fired since
   // would win a race against it.
   const at = spec.parent ? current.at : resolved.at;
-  const changes = { result, resolved, error: undefined };
+  const changes = { result, resolved, error: undefined, forId };
   const end = toEnded(current, "succeeded", at, succeededMs, changes);
   const parent = await readParent(store, spec);
   const part = move(task, end, { parent: parent && { ...parent, mustWake: true } });

@@ -35,7 +35,7 @@ export interface TaskOptions extends KeyedOptions {
   readonly retry?: RetryOptions;
   /**
    * How long a task is kept after its end: one duration, or one for success and one for other ends.
-   * Default: 1 hour after a success, otherwise 7 days.
+   * Default: 1 hour after a success, or 4 days if the call gave an `id`; otherwise 7 days.
    */
   readonly retention?: Duration | RetentionOptions;
   /** How long one attempt may take. Default: no limit. */

@@ -49,7 +49,7 @@ const DROPPED_IF_PENDING = ownFieldsExcept();
 const DROPPED_IF_PAUSED = ownFieldsExcept("waitsFor");
 const DROPPED_IF_RUNNING = ownFieldsExcept("reserved", "permits", "began", "adopted");
 const DROPPED_IF_ENDED = new Set([
-  ...ownFieldsExcept("result", "resolved", "reason", "cancel", "hooks", "began"),
+  ...ownFieldsExcept("forId", "result", "resolved", "reason", "cancel", "hooks", "began"),
   // The permits of limits that a task keeps until its end.
   "kept",
 ]);

@@ -8,7 +8,7 @@
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { releaseHolds } from "../../../broker/limits/held-permits.ts";
 import { cancelledPart, cancelTask } from "../../../broker/moves/cancel.ts";
-import { readRetention } from "../../../broker/queues/queue-settings.ts";
+import { readRetention } from "../../../broker/moves/retention.ts";
 import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState, waitsForFirstStart } from "../../../task/records/current.ts";

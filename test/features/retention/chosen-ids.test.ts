@@ -1,0 +1,129 @@
+/** A task whose id its caller chose is kept for four days, unless the store needs the space. */
+import { expect, test } from "vitest";
+import { runSpaceWatch } from "../../../src/beat/space.ts";
+import { runSweeper } from "../../../src/beat/sweeper.ts";
+import { type App, type DelayOptions, defineTask } from "../../../src/index.ts";
+import { readTask } from "../../../src/task/read/task-reader.ts";
+import { createWorld, type World } from "../../support/world.ts";
+
+const HOUR = 3_600_000;
+const QUOTA = 1_000_000;
+
+const ship = defineTask({ name: "ship", run: (_text?: string) => "shipped" });
+const flow = defineTask({
+  name: "flow",
+  run: (_text: string | undefined, ctx) => ctx.run(ship, ""),
+});
+const brief = defineTask({ name: "brief", retention: "10m", run() {} });
+const broken = defineTask({ name: "broken", run: () => Promise.reject(new Error("No.")) });
+
+const open = (world: World) => world.app([ship, flow, brief, broken], { beat: false });
+
+/** Runs a worker until the task has ended. */
+async function finish(world: World, app: App, id: string) {
+  const worker = app.createWorker({ queues: ["default", "short", "capped"] });
+  await world.drive(worker.start());
+  await world.drive(app.tasks.handle(id).settle());
+  await world.drive(worker.stop());
+}
+
+async function run(world: World, app: App, name: string, options: DelayOptions, input?: string) {
+  const { id } = await world.drive(app.tasks.enqueue(name, input, options));
+  await finish(world, app, id);
+  return id;
+}
+
+async function keptHours(world: World, id: string): Promise<number> {
+  const { expireAt = 0, at = 0 } = (await readTask(world.store, id))?.state ?? {};
+  return (expireAt - at) / HOUR;
+}
+
+test.each([
+  ["ship", { id: "a" }, 96],
+  ["flow", { id: "a" }, 96],
+  ["ship", {}, 1],
+  ["ship", { idPrefix: "acme/" }, 1],
+  ["ship", { id: "a", retention: "2h" }, 2],
+  ["brief", { id: "a" }, 1 / 6],
+  ["ship", { id: "a", queue: "short" }, 0.5],
+  ["ship", { id: "a", queue: "capped" }, 1],
+  ["broken", { id: "a" }, 7 * 24],
+] as const)("ids: %s with %j is kept for %d hours", async (name, options, hours) => {
+  await using world = createWorld();
+  const app = await open(world);
+  await app.queues.set("short", { retention: "30m" });
+  await app.queues.set("capped", { keep: { count: 100 } });
+  expect(await keptHours(world, await run(world, app, name, options))).toBe(hours);
+});
+
+test("ids: so is a task that a person resolves, but not the run of a schedule", async () => {
+  await using world = createWorld();
+  const app = await open(world);
+  await world.drive(
+    app.tasks.resolve(await run(world, app, "broken", { id: "a" }), { result: null }),
+  );
+  expect(await keptHours(world, "a")).toBe(96);
+  await world.drive(app.schedules.create("nightly", { task: ship, every: "1d" }));
+  const { id } = await world.drive(app.schedules.trigger("nightly"));
+  await finish(world, app, id);
+  expect(await keptHours(world, id)).toBe(1);
+});
+
+/** Runs loops of the Beat for a minute, on a store that reports this share of its quota as used. */
+function beatOn(world: World) {
+  const usage = { usedBytes: 0, fileBytes: 0, quotaBytes: QUOTA };
+  const upkeep = { compact: async () => {}, usage: async () => ({ ...usage }) };
+  const store = Object.assign(world.storage.open(), { upkeep });
+  const beat = { clock: world.clock, random: world.random, store, leader: "me" };
+  const ending = new AbortController();
+  const loops = [runSpaceWatch, runSweeper].map((loop) => loop(beat, ending.signal));
+  return {
+    async measures(share: number) {
+      usage.usedBytes = share * QUOTA;
+      await world.clock.advance(60_000);
+    },
+    async [Symbol.asyncDispose]() {
+      ending.abort();
+      await Promise.all(loops);
+    },
+  };
+}
+
+test("ids: a redelivery after three days creates nothing, and one after five does", async () => {
+  await using world = createWorld();
+  const app = await open(world);
+  await run(world, app, "ship", { id: "evt_1" });
+  const createsAfter = async (hours: number) => {
+    await world.clock.advance(hours * HOUR);
+    await using beat = beatOn(world);
+    await beat.measures(0.39);
+    return (await world.drive(app.tasks.enqueue("ship", undefined, { id: "evt_1" }))).created;
+  };
+  expect([await createsAfter(72), await createsAfter(48)]).toEqual([false, true]);
+});
+
+test("ids: above 40 % of the quota the oldest go, and only as many as needed", async () => {
+  await using world = createWorld();
+  const app = await open(world);
+  const hundredth = "x".repeat(QUOTA / 100);
+  await run(world, app, "ship", { id: "asked", retention: "4d" }, hundredth);
+  await run(world, app, "broken", { id: "failed", retention: { failed: "4d" } }, hundredth);
+  for (const id of ["1", "2", "3", "4", "5"]) {
+    await run(world, app, id === "4" ? "flow" : "ship", { id }, hundredth);
+    await world.clock.advance(HOUR / 2);
+  }
+  const kept = async () => (await app.tasks.list()).items.map(({ id }) => id).sort();
+  await using beat = beatOn(world);
+  await beat.measures(0.415);
+  // The usage has not fallen, because the history still holds the first two.
+  expect(await kept()).toEqual(["3", "4", "4/ship", "5", "asked", "failed"]);
+  await world.drive(app.queues.set("any", { concurrency: 1 }));
+  world.storage.compact(world.storage.revision);
+  await beat.measures(0.405);
+  expect(await kept()).toEqual(["4", "4/ship", "5", "asked", "failed"]);
+  await beat.measures(0.7);
+  // The last one is within its first hour.
+  expect(await kept()).toEqual(["5", "asked", "failed"]);
+  for (let minute = 0; minute < 30; minute++) await beat.measures(0.7);
+  expect(await kept()).toEqual(["asked", "failed"]);
+});
