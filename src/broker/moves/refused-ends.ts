@@ -49,6 +49,9 @@ export function replanEnd(
     return { ...plan, outcome: { kind: "cancelled", cancel } };
   }
   if (outcome.kind === "asleep") return replanSleep(plan, outcome, reads);
+  if (outcome.kind === "released" && outcome.guards) {
+    return { ...plan, outcome: { kind: "released" } };
+  }
   const snooze = outcome.kind === "snoozed" ? snoozeAfterRefusal(outcome, reads) : undefined;
   return snooze && { ...plan, outcome: snooze };
 }

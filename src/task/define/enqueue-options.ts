@@ -82,7 +82,6 @@ function explicitOptionsOf(call: DelayOptions): string[] {
   const stated: string[] = WORKER_ADDED_OPTIONS.filter((option) => call[option] !== undefined);
   if (call.queue === DEFAULT_QUEUE) stated.push("queue");
   if (call.priority === DEFAULT_PRIORITY) stated.push("priority");
-  if (call.unique === false) stated.push("unique");
   return stated;
 }
 

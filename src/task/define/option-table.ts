@@ -257,7 +257,7 @@ export const OPTION_TABLE = {
     defined: {
       start: "yes",
       schedule: "yes",
-      byName: "warns:pass",
+      byName: "late",
       edit: "warns:key",
       retry: "warns:key",
     },

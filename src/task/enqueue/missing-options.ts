@@ -6,6 +6,7 @@
  * some of its options in the store. If the definition has `queue: "mail"` and a call passes no
  * queue, `queue` is missing. The workers' `codec` counts as such an option too.
  */
+import { isPlainUnique } from "../define/claim.ts";
 import { type DelayOptions, optionEffectIn, optionsWhere } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-schema.ts";
@@ -19,10 +20,11 @@ export type MissingOptions = Omit<PublishedOptions, "tags" | "onFailed">;
 
 /**
  * The options that a call by name must pass itself, because no worker can add them later: `queue`,
- * `priority`, `codec`, and the *claims* `unique`, `throttle` and `debounce`.
+ * `priority`, `codec`, and the *claims* `throttle`, `debounce`, and `unique` unless it is plain.
  */
 const CALLER_MUST_PASS = [
   ...optionsWhere((row) => optionEffectIn(row, "byName") === "warns:pass"),
+  "unique",
   "codec",
 ];
 
@@ -43,6 +45,7 @@ export function missingOptionsIn(
 ): MissingOptions | undefined {
   const isPassed = (call: StatedOptions, option: string) => {
     if (option === "codec") return encodes || call.allowPlain === true;
+    if (option === "unique" && isPlainUnique(published.unique)) return true;
     // A claim of the call replaces that of the definition, whatever their kinds.
     const alternatives = CLAIM_KINDS.some((kind) => kind === option) ? CLAIM_KINDS : [option];
     return alternatives.some(

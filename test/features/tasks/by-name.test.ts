@@ -110,11 +110,11 @@ test("a worker reports the calls that came before it, except those that were mea
   const meant = await web.tasks.enqueue("export", 1, { priority: 5, unique: false });
   const early = await web.tasks.enqueue("export", 2, { priority: 1, in: "1m" });
   await world.clock.advance(1_000);
-  await startWorker(world, { priority: 8, unique: "k" }, { beat: {} });
+  await startWorker(world, { priority: 8, unique: { key: "k", again: true } }, { beat: {} });
   await world.drive(meant.result());
   expect(told.seen).toEqual([]);
   await world.drive(early.result());
-  expect(told.seen.map(({ missing }) => missing)).toEqual([{ unique: { key: "k" } }]);
+  expect(told.seen.map(({ missing }) => missing)).toEqual([{ unique: { key: "k", again: true } }]);
   await web.tasks.enqueue("export");
   expect(told.seen).toHaveLength(2);
 });
