@@ -214,7 +214,7 @@ test("by name: a task that came with its key needs no further commit", async () 
   const commitsOf = async (definition) => {
     await using t = await setUp(definition);
     await t.work();
-    const { id } = await t.delay();
+    const { id } = await t.delay(A, { unique: "a" });
     await t.ends({ id });
     const isOfTask = ({ writes }) =>
       writes.some(({ key }) => key.includes(id) || key.startsWith("success/"));
