@@ -22,6 +22,8 @@ import { type Held, heldBy } from "./keep-ledger.ts";
 const USED_SHARE_MAX = 0.4;
 /** A step ends after about this many tasks, so that its caller measures the store often. */
 const STEP_TASKS = 500;
+/** Beyond this many removals that await a compaction, the latest are counted as one. */
+const REMOVALS_MAX = 200;
 const EXTRA_MS = ID_RETENTION.succeededMs - DEFAULT_RETENTION.succeededMs;
 
 /** An entry of the index `expire/` whose tasks may be removed, and their number and size. */
@@ -38,8 +40,8 @@ export class EarlyRemoval {
   #candidates: Candidate[] = [];
   /** Where the next pass begins. New candidates lie days ahead, so no minute is read twice. */
   #nextMinute: number;
-  /** The bytes that were removed up to this revision, while the history still has it. */
-  #uncompacted: { readonly revision: Revision; readonly bytes: number } | undefined;
+  /** The removals whose space the history still holds, oldest first. */
+  readonly #uncompacted: { readonly revision: Revision; readonly bytes: number }[] = [];
 
   constructor(store: Store, runtime: Runtime) {
     this.#store = store;
@@ -51,16 +53,23 @@ export class EarlyRemoval {
   async step({ usedBytes, quotaBytes }: StoreUsage, signal: AbortSignal): Promise<boolean> {
     const overBytes = usedBytes - USED_SHARE_MAX * quotaBytes;
     if (overBytes <= 0) return false;
-    if (this.#uncompacted && !(await historyExists(this.#store, this.#uncompacted.revision))) {
-      // `usage` may be from before the compaction.
-      this.#uncompacted = undefined;
-      return false;
-    }
-    const excessBytes = overBytes - (this.#uncompacted?.bytes ?? 0);
+    // After a compaction, `usage` may be out of date.
+    if (await this.#forgetCompacted()) return false;
+    const excessBytes = overBytes - bytesOf(this.#uncompacted);
     if (excessBytes <= 0) return false;
     if (this.#candidates.length === 0) return this.#readPage();
     await this.#remove(this.#takeOldest(excessBytes), signal);
     return true;
+  }
+
+  /** Returns whether the space of any removal has been freed. */
+  async #forgetCompacted(): Promise<boolean> {
+    const removals = this.#uncompacted;
+    const count = removals.length;
+    while (removals[0] && !(await historyExists(this.#store, removals[0].revision))) {
+      removals.shift();
+    }
+    return removals.length < count;
   }
 
   /** Reads the next page of candidates. Returns false at the end of a pass. */
@@ -90,11 +99,15 @@ export class EarlyRemoval {
   async #remove(chosen: readonly Candidate[], signal: AbortSignal): Promise<void> {
     const entries = chosen.map(({ entry }) => entry);
     const swept = new Set(await sweepEntries(this.#store, this.#runtime, entries, signal));
-    const bytes = chosen
-      .filter(({ entry }) => swept.has(entry))
-      .reduce((sum, removed) => sum + removed.bytes, this.#uncompacted?.bytes ?? 0);
-    this.#uncompacted = { revision: await currentRevision(this.#store), bytes };
+    const removed = chosen.filter(({ entry }) => swept.has(entry));
+    const merged = this.#uncompacted.splice(REMOVALS_MAX - 1);
+    const revision = await currentRevision(this.#store);
+    this.#uncompacted.push({ revision, bytes: bytesOf(merged) + bytesOf(removed) });
   }
+}
+
+function bytesOf(items: readonly { readonly bytes: number }[]): number {
+  return items.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function candidatesIn(entry: Entry): Candidate[] {

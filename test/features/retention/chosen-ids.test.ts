@@ -108,7 +108,7 @@ test("ids: above 40 % of the quota the oldest go, and only as many as needed", a
   const hundredth = "x".repeat(QUOTA / 100);
   await run(world, app, "ship", { id: "asked", retention: "4d" }, hundredth);
   await run(world, app, "broken", { id: "failed", retention: { failed: "4d" } }, hundredth);
-  for (const id of ["1", "2", "3", "4", "5"]) {
+  for (const id of ["0", "1", "2", "3", "4", "5"]) {
     await run(world, app, id === "4" ? "flow" : "ship", { id }, hundredth);
     await world.clock.advance(HOUR / 2);
   }
@@ -116,10 +116,13 @@ test("ids: above 40 % of the quota the oldest go, and only as many as needed", a
   await using beat = beatOn(world);
   await beat.measures(0.415);
   // The usage has not fallen, because the history still holds the first two.
-  expect(await kept()).toEqual(["3", "4", "4/ship", "5", "asked", "failed"]);
+  expect(await kept()).toEqual(["2", "3", "4", "4/ship", "5", "asked", "failed"]);
   await world.drive(app.queues.set("any", { concurrency: 1 }));
-  world.storage.compact(world.storage.revision);
-  await beat.measures(0.405);
+  const afterFirstTwo = world.storage.revision;
+  await beat.measures(0.425);
+  expect(await kept()).toEqual(["3", "4", "4/ship", "5", "asked", "failed"]);
+  world.storage.compact(afterFirstTwo);
+  await beat.measures(0.415);
   expect(await kept()).toEqual(["4", "4/ship", "5", "asked", "failed"]);
   await beat.measures(0.7);
   // The last one is within its first hour.
