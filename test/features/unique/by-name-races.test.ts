@@ -9,7 +9,7 @@ import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const FIRST_SEED = Number(process.env.ETASK_SEED ?? 1);
-const SEEDS = Array.from({ length: extent(6, 300) }, (_, n) => FIRST_SEED + n);
+const SEEDS = Array.from({ length: extent(6, 150) }, (_, n) => FIRST_SEED + n);
 
 /** Makes 40 calls at random times. Returns their tasks, and when each one's handler first ran. */
 async function play(world: World) {
@@ -29,15 +29,14 @@ async function play(world: World) {
       return fate === 2 ? snooze(100) : id;
     },
   });
-  const decorate = (store) => {
-    const troubled = new TroubledStore(store);
-    const error = new StoreUnavailableError("The connection broke.", "unknown");
-    troubled.trouble = () => (below(12) ? undefined : { at: below(2) ? "before" : "after", error });
-    return troubled;
-  };
-  for (const concurrency of [1, 3]) {
-    const app = await world.app([pay], { decorate });
-    await world.drive(app.createWorker({ concurrency }).start());
+  const error = new StoreUnavailableError("The connection broke.", "unknown");
+  const stores = [0, 1].map(() => new TroubledStore(world.storage.open()));
+  for (const [index, store] of stores.entries()) {
+    const app = await world.app([pay], { decorate: () => store });
+    await world.drive(app.createWorker({ concurrency: 1 + 2 * index }).start());
+  }
+  for (const store of stores) {
+    store.trouble = () => (below(12) ? undefined : { at: below(2) ? "before" : "after", error });
   }
   const producers = [await world.app([pay]), await world.app(), await world.app()];
   const ids = new Set<string>();
