@@ -18,6 +18,14 @@ export function withoutRedraws(text: string): string {
   return shown.split("\n").slice(0, -1).map(last).join("\n");
 }
 
+/** Characters that {@link shownEnd} renders, because rendering blocks the event loop. */
+const RENDERED_LENGTH_MAX = 262_144;
+
+/** The last `length` characters that a terminal would show of an output. */
+export function shownEnd(text: string, length: number): string {
+  return withoutRedraws(text.slice(-RENDERED_LENGTH_MAX)).trim().slice(-length);
+}
+
 /** Chooses the lines of one stream that go to the log. */
 export class Redraws {
   readonly #clock: Pick<Clock, "monotonic">;

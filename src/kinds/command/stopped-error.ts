@@ -9,7 +9,7 @@ import { CallAbortedError } from "../rpc/rpc-errors.ts";
 import { CommandFailedError } from "./command-errors.ts";
 import type { CommandOutput } from "./command-options.ts";
 import type { ProcessEnd } from "./process-group.ts";
-import { withoutRedraws } from "./redraws.ts";
+import { shownEnd } from "./redraws.ts";
 
 /** Characters shown of each stream. Few, because a stored attempt keeps only 500 of a message. */
 const OUTPUT_SHOWN_MAX = 100;
@@ -32,7 +32,8 @@ export function stoppedError(
   end: ProcessEnd,
   output: Pick<CommandOutput, "stdout" | "stderr">,
 ): unknown {
-  const [stdout, stderr] = [lastOf(output.stdout), lastOf(output.stderr)];
+  const stdout = shownEnd(output.stdout, OUTPUT_SHOWN_MAX);
+  const stderr = shownEnd(output.stderr, OUTPUT_SHOWN_MAX);
   const sentences = [
     stoppedText(program, end),
     stdout && `End of stdout: ${JSON.stringify(stdout)}.`,
@@ -49,8 +50,4 @@ export function stoppedError(
 function copyOf(reason: unknown): Error | undefined {
   if (reason instanceof AttemptAbortedError) return new AttemptAbortedError(reason.reason);
   return reason instanceof CallAbortedError ? new CallAbortedError(reason.reason) : undefined;
-}
-
-function lastOf(text: string): string {
-  return withoutRedraws(text).trim().slice(-OUTPUT_SHOWN_MAX);
 }

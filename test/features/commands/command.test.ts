@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { commandTask } from "../../../src/kinds/command/index.ts";
+import { type CommandOutput, commandTask } from "../../../src/kinds/command/index.ts";
 import { createAttempt, failureOf, run } from "../../support/attempt.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 
@@ -184,6 +184,43 @@ test("command: of output over the bound the end is kept, and it says how much is
   );
   expect(text).toBe(`[${bytes - 20} earlier bytes were dropped]\n${"0123456789abcde\nend"}`);
 });
+
+/** A program that prints `bytes` on one stream, and "ok" on the other. */
+function flood(stream: "stdout" | "stderr", bytes: number): string[] {
+  const [long, short] = stream === "stdout" ? [1, 2] : [2, 1];
+  return sh(`yes ${"x".repeat(999)} | head -c ${bytes} >&${long}; printf ok >&${short}`);
+}
+
+test.each(["stdout", "stderr"] as const)(
+  "command: a result function gets all of %s, or its end with outputBytesMax",
+  async (stream) => {
+    const options = { name: "flood", command: flood(stream, 600_000) };
+    const result = (output: CommandOutput) => output[stream].length;
+    expect(await run(commandTask({ ...options, result }))).toBe(600_000);
+    expect(await run(commandTask({ ...options, result, outputBytesMax: 100 }))).toBe(100);
+  },
+);
+
+test.each([
+  ["stdout", "stderr"],
+  ["stderr", "stdout"],
+] as const)(
+  "command: a result function fails if it reads a %s of more than 16 MiB",
+  { tags: "long" },
+  async (long, short) => {
+    const lengthOf = (stream: typeof long, bytes: number) => {
+      const command = flood(long, bytes);
+      return run(commandTask({ name: "flood", command, result: (all) => all[stream].length }));
+    };
+    expect(await lengthOf(long, 2 ** 24)).toBe(2 ** 24);
+    expect(await lengthOf(short, 2 ** 24 + 1)).toBe(2);
+    expect(await failureOf(lengthOf(long, 2 ** 24 + 1))).toMatchObject({
+      code: "COMMAND_BAD_OUTPUT",
+      final: true,
+      message: expect.stringContaining(`its ${long} is longer than the 16 MiB`),
+    });
+  },
+);
 
 test("command: bytes that are no text become replacement characters", async () => {
   const command = sh("printf '\\377\\376a\\0b'");
