@@ -82,6 +82,7 @@ function discardEarlierWork(oldSpec: SpecRecord, spec: SpecRecord, hadSteps: boo
     ...rest,
     ...(spec.chunk && { newItems: countNewItems(oldSpec, spec.input) }),
     newInputs: (spec.newInputs ?? 0) + 1,
+    keyed: 1,
   };
   // Idempotency keys include the input, so the first change gives new keys by itself. A second one
   // could restore the old input, and repeat the key of a step that was interrupted before it left a

@@ -117,8 +117,7 @@ function ownHeaders(context: TaskContext & HttpContextFields): Record<string, st
     accept: "application/json, text/*;q=0.9, */*;q=0.1",
     "accept-encoding": "identity",
     "user-agent": `etask/${VERSION}`,
-    // A workflow step sends its `idempotencyKey` if its parent is `keyed`, any other task its id.
-    "idempotency-key": context.isKeyedStep ? context.idempotencyKey : id,
+    "idempotency-key": context.isKeyed ? context.idempotencyKey : id,
     "etask-attempt": `${attempt}`,
     "etask-fence": `${fence}`,
     ...(traceparent === undefined ? undefined : { traceparent }),

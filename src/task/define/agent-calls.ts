@@ -23,8 +23,11 @@ export interface RpcContextFields {
 
 /** An additional field of the context, for HTTP tasks. */
 export interface HttpContextFields {
-  /** Whether the task is a step whose HTTP request carries its idempotency key, not its id. */
-  readonly isKeyedStep?: boolean;
+  /**
+   * Whether the task's HTTP request carries its idempotency key, not its id. That holds for a
+   * workflow's step, and for a task that got another input after it had begun.
+   */
+  readonly isKeyed?: boolean;
 }
 
 /** What an attempt knows about its call to an agent that records its calls. */

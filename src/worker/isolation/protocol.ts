@@ -53,8 +53,8 @@ export interface RunCall extends TaskLocation, KeySource {
   readonly attempt: number;
   /** `ctx.fence`: the revision at which the worker took the task. */
   readonly fence: number;
-  /** Whether the task is a workflow's step whose HTTP request sends its idempotency key. */
-  readonly isKeyedStep: boolean;
+  /** Whether the task's HTTP request carries its idempotency key, not its id. */
+  readonly isKeyed: boolean;
 }
 
 /** Messages from the worker to a runner. */

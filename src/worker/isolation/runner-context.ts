@@ -72,7 +72,7 @@ export class RunnerContext {
 
   /** Creates the context for the attempt that `call` describes. */
   of(call: RunCall, abort: AttemptAbort): TaskContext & HttpContextFields {
-    const { id, name, queue, priority, headers, tags, attempt, fence, isKeyedStep } = call;
+    const { id, name, queue, priority, headers, tags, attempt, fence, isKeyed } = call;
     const missing = (member: string, what: string): never => {
       throw new NotInRunnerError(
         `ctx.${member} is not available in an isolated runner. Open ${what} in the handler of ` +
@@ -88,7 +88,7 @@ export class RunnerContext {
       tags,
       attempt,
       fence,
-      isKeyedStep,
+      isKeyed,
       schedule: call.schedule,
       get tick() {
         return call.tickMs === undefined ? undefined : new Date(call.tickMs);

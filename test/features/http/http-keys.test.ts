@@ -33,11 +33,12 @@ async function openShop(start: Start = (ctx, pay, cents) => ctx.run(pay, cents))
     ...{ app, order, pay, price, keys },
     /** The keys of the requests since the last call. */
     sent: () => server.arrived.splice(0).map(({ headers }) => headers["idempotency-key"]),
-    /** Rewrites a step as one that was stored before steps sent their keys. */
+    /** Rewrites a task as an earlier release has stored it, which sent its id. */
     removeKeyed: async (id: string) => {
       const key = taskKey(id, "spec");
       const spec = Object(decodeJson((await store.get(key))?.value as Uint8Array));
-      const stored = encodeJson({ ...spec, parent: { ...spec.parent, keyed: undefined } });
+      const parent = spec.parent && { ...spec.parent, keyed: undefined };
+      const stored = encodeJson({ ...spec, parent, keyed: undefined });
       await store.commit([{ guards: [], writes: [put(key, stored)] }]);
     },
     [Symbol.asyncDispose]: async () => {
@@ -70,6 +71,51 @@ test("http keys: each input of a chunk sends its own", async () => {
 test("http keys: a top-level task sends its id", async () => {
   await using shop = await openShop();
   await (await shop.pay.delay(5, { id: "charge-1" })).settle();
+  expect(shop.sent()).toEqual(["charge-1", "charge-1"]);
+});
+
+test("http keys: a top-level task gets a new key with each other input, and only then", async () => {
+  await using shop = await openShop();
+  const handle = await shop.pay.delay(5, { id: "charge-1" });
+  await handle.settle();
+  shop.sent();
+  const keysOfRetry = async (options: { input?: number } = {}) => {
+    await (await handle.retry(options)).settle();
+    return [...new Set(shop.sent())];
+  };
+  expect(await keysOfRetry()).toEqual(["charge-1"]);
+  expect(await keysOfRetry({ input: 5 })).toEqual(["charge-1"]);
+  const corrected = await keysOfRetry({ input: 6 });
+  expect(await keysOfRetry()).toEqual(corrected);
+  expect(await keysOfRetry({ input: 6 })).toEqual(corrected);
+  const changedBack = await keysOfRetry({ input: 5 });
+  expect(["charge-1", ...corrected, ...changedBack]).toHaveLength(3);
+  expect(new Set(["charge-1", ...corrected, ...changedBack]).size).toBe(3);
+});
+
+test("http keys: an edit changes the key only if the task has begun", async () => {
+  await using shop = await openShop();
+  const handle = await shop.pay.delay(5, { id: "charge-1", in: "1h" });
+  await shop.app.tasks.edit("charge-1", { input: 6, in: 0 });
+  await handle.settle();
+  expect(shop.sent()).toEqual(["charge-1", "charge-1"]);
+  await shop.app.queues.pause("default");
+  await handle.retry();
+  await shop.app.tasks.edit("charge-1", { input: 7 });
+  await shop.app.queues.resume("default");
+  await shop.app.tasks.handle("charge-1").settle();
+  const [, second] = shop.keys;
+  expect(shop.sent()).toEqual([second, second]);
+});
+
+test("http keys: a task whose input 0.10.0 has corrected goes on sending its id", async () => {
+  await using shop = await openShop();
+  const handle = await shop.pay.delay(5, { id: "charge-1" });
+  await handle.settle();
+  await (await handle.retry({ input: 6 })).settle();
+  await shop.removeKeyed("charge-1");
+  shop.sent();
+  await (await handle.retry()).settle();
   expect(shop.sent()).toEqual(["charge-1", "charge-1"]);
 });
 

@@ -63,7 +63,7 @@ const acts = {
     ctx.tick?.setTime(0);
     return { schedule: ctx.schedule, tickMs: ctx.tick?.getTime() };
   },
-  keyed: (_act: Act, ctx: TaskContext & HttpContextFields) => ctx.isKeyedStep,
+  keyed: (_act: Act, ctx: TaskContext & HttpContextFields) => ctx.isKeyed,
   store: (_act: Act, ctx: TaskContext) => ctx.store,
   sleep: (_act: Act, ctx: TaskContext) => ctx.sleep("a while", "1s"),
   report: async (_act: Act, ctx: TaskContext) => {
