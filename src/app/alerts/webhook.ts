@@ -110,7 +110,7 @@ async function post(url: string, body: string, signal: AbortSignal): Promise<Pos
 
 function reasonWithoutUrl(error: unknown): string {
   if (error instanceof PackageReplacedError) return `${error.code}: ${error.message}`;
-  // The message of an error with a cause names the URL, so only the proxy's refusal or the cause's
+  // The message of an error with a cause names the host, so only the proxy's refusal or the cause's
   // code is reported. An error without a cause is about the proxy's environment variable, and its
   // message is safe.
   const { cause, message } = Object(error);

@@ -1,21 +1,18 @@
 /** Follows redirects. Each hop is a separate request, whose address `HttpClient` checks. */
-import {
-  describeRequest,
-  type HttpAnswer,
-  type HttpClient,
-  type HttpRequest,
-} from "./http-client.ts";
-import { HttpBadResponseError, HttpRefusedAddressError } from "./http-errors.ts";
+import type { HttpAnswer, HttpClient, HttpRequest } from "./http-client.ts";
+import { HttpBadResponseError, HttpRefusedAddressError, HttpStatusError } from "./http-errors.ts";
+import { describeRequest } from "./url-secrets.ts";
 
 const REDIRECTS: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
 const URL_LENGTH_MAX = 8_192;
 
 /**
- * Sends a request and follows redirects as browsers do: 303, and 301 and 302 after a POST, lead to
- * a GET without a body; 307 and 308 repeat the request. Other origins get neither the definition's
- * headers nor the signature. Redirects from https to http are refused.
+ * Sends a request and follows redirects. A 303 leads to a GET without a body, and the others repeat
+ * the request. Other origins get neither the definition's headers nor the signature. Redirects from
+ * https to http are refused.
  *
  * @throws the errors of {@link HttpClient.send}; HttpBadResponseError for more than `redirectsMax`.
+ * @throws HttpStatusError when a POST gets a 301 or 302.
  */
 export async function exchange(
   client: HttpClient,
@@ -40,8 +37,20 @@ export async function exchange(
 
 function redirected(request: HttpRequest, status: number, location: string): HttpRequest {
   const { method } = request;
-  const becomesGet = status === 303 ? method !== "HEAD" : status < 303 && method === "POST";
-  return becomesGet ? getOf(request, location) : { ...request, ...target(request, location) };
+  if (status === 303 && method !== "HEAD") return getOf(request, location);
+  const next = target(request, location);
+  // The standard follows these with a GET, whose success would hide that nothing was delivered.
+  if (status < 303 && method === "POST") throw movedError(request, status, next.url);
+  return { ...request, ...next };
+}
+
+/** The error has no `body`, because the body of a redirect usually quotes the new URL. */
+function movedError(request: HttpRequest, status: number, { origin }: URL): HttpStatusError {
+  const message =
+    `${describeRequest(request)} returned ${status}, a redirect to a URL of ${origin}. It was not ` +
+    "followed, because the POST would become a GET without its body. Correct url, for example " +
+    "its final slash, or the credentials if the redirect leads to a login.";
+  return new HttpStatusError(message, { status, body: "", retryAfterMs: undefined });
 }
 
 /** A GET for a response's `Location`, with the headers of the request before. */

@@ -16,6 +16,7 @@ import {
   HttpUnreachableError,
 } from "./http-errors.ts";
 import { requireUndici, type Undici } from "./undici-parts.ts";
+import { describeRequest } from "./url-secrets.ts";
 
 /** One request on its way to one server. Header names are in lower case. */
 export interface HttpRequest {
@@ -173,11 +174,6 @@ function unreadable(request: HttpRequest, cause: EtaskError, bytesMax: number): 
   }
   const text = `The response to ${describeRequest(request)} cannot be read. ${cause.message}`;
   return new HttpBadResponseError(text, { cause });
-}
-
-/** A request for error messages, without its query, which may contain secrets. */
-export function describeRequest({ method, url }: { method: string; url: URL }): string {
-  return `${method} ${url.origin}${url.pathname}`;
 }
 
 function asHttpError(error: unknown, what: string, options: HttpClientOptions): unknown {

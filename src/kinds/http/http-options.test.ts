@@ -3,7 +3,7 @@ import { httpTask } from "./http-task.ts";
 
 test.each([
   ["no URL", { url: undefined }, /url must be a string/],
-  ["a path for a URL", { url: "/orders" }, /http or https URL; got "\/orders"/],
+  ["a path for a URL", { url: "/orders" }, /http or https URL; got "\/…"/],
   ["another protocol", { url: "ftp://host/" }, /got the protocol "ftp:"/],
   ["a password in the URL", { url: "https://me:s3cret@host/" }, /not contain a user or password/],
   ["an unknown method", { method: "TRACE" }, /method must be one of GET/],

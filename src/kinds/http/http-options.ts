@@ -15,6 +15,7 @@ import { requireSchema, TASK_OPTIONS, type TaskDefinition } from "../../task/def
 import { type AddressGuard, createAddressGuard } from "./address-guard.ts";
 import { isHttp } from "./exchange.ts";
 import { SIGNATURE_HEADER } from "./signature.ts";
+import { beforePath } from "./url-secrets.ts";
 
 /** The methods that an HTTP task may use. */
 export const HTTP_METHODS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"] as const;
@@ -209,7 +210,7 @@ export function requireUrl(given: unknown): URL {
   const text = given instanceof URL ? given.href : requireText("url", given, URL_LENGTH_MAX);
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (!url || !isHttp(url)) {
-    const got = url ? `the protocol ${shown(url.protocol)}` : shown(text.split("?")[0]);
+    const got = url ? `the protocol ${shown(url.protocol)}` : shown(beforePath(text));
     throw new InvalidOptionsError(`url must be an http or https URL; got ${got}.`);
   }
   if (url.username !== "" || url.password !== "") {

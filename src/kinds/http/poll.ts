@@ -14,15 +14,11 @@ import type { Clock } from "../../base/time/clock.ts";
 import { decodeAnswer } from "../../base/values/json.ts";
 import type { TaskContext } from "../../task/define/task-kind.ts";
 import { exchange, getOf } from "./exchange.ts";
-import {
-  describeRequest,
-  type HttpAnswer,
-  type HttpClient,
-  type HttpRequest,
-} from "./http-client.ts";
+import type { HttpAnswer, HttpClient, HttpRequest } from "./http-client.ts";
 import { HttpStatusError, HttpUnreachableError, isRetryable } from "./http-errors.ts";
 import { jsonBytes } from "./read-answer.ts";
 import { retryAfterMs } from "./retry-after.ts";
+import { describeRequest } from "./url-secrets.ts";
 
 /** How {@link poll} waits. */
 export interface PollRules {

@@ -6,7 +6,7 @@ import { messageOf } from "../../base/errors.ts";
 import { lenientBodyText, textIn } from "../../base/text/body-text.ts";
 import { decodeAnswer, decodeJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/task-kind.ts";
-import { describeRequest, type HttpAnswer } from "./http-client.ts";
+import type { HttpAnswer } from "./http-client.ts";
 import {
   EXCERPT_LENGTH_MAX,
   HttpBadResponseError,
@@ -14,6 +14,7 @@ import {
   isRetryable,
 } from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";
+import { describeRequest, withoutPath } from "./url-secrets.ts";
 
 /**
  * Turns an answer into the result: parsed JSON, text, or `undefined` for an empty body, and finally
@@ -94,7 +95,7 @@ function isOwnConflict({ status, request, header }: HttpAnswer, body: string): b
 function statusError(answer: HttpAnswer, now: number): HttpStatusError {
   const { status } = answer;
   const text = lenientBodyText(answer.body, answer.header("content-type") ?? "");
-  const body = text.trim().slice(0, EXCERPT_LENGTH_MAX);
+  const body = withoutPath(text, answer.request.url).trim().slice(0, EXCERPT_LENGTH_MAX);
   const suffix = body === "" ? "." : `: ${body}`;
   const statusText = `${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
   return new HttpStatusError(`${describeRequest(answer.request)} returned ${statusText}${suffix}`, {

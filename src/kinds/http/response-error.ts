@@ -5,6 +5,7 @@ import { systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { EXCERPT_LENGTH_MAX, HttpStatusError } from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";
+import { withoutPath } from "./url-secrets.ts";
 
 const BODY_MS_MAX = 1_000;
 
@@ -37,17 +38,18 @@ export async function responseError(
       `responseError takes the Response of an awaited fetch; got ${shown(response)}.`,
     );
   }
-  const { status, headers, url } = response;
+  const { status, headers } = response;
+  const url = URL.canParse(response.url) ? new URL(response.url) : undefined;
   const waitMs = retryAfterMs((name) => headers.get(name), systemClock.now());
-  const body = await excerptOf(response);
-  // A query may contain a secret.
-  const from = url?.split("?")[0] || "The server";
+  const text = await beginningOf(response);
+  const body = (url ? withoutPath(text, url) : text).trim().slice(0, EXCERPT_LENGTH_MAX);
+  const from = url?.origin ?? "The server";
   const said = `${from} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
   const details = { status, body, retryAfterMs: waitMs, pausesLimit };
   return new HttpStatusError(body === "" ? `${said}.` : `${said}: ${body}`, details);
 }
 
-async function excerptOf({ body, headers }: Response): Promise<string> {
+async function beginningOf({ body, headers }: Response): Promise<string> {
   if (!body?.getReader || body.locked) return "";
   const reader = body.getReader();
   const stop = () => void reader.cancel().catch(() => {});
@@ -61,6 +63,5 @@ async function excerptOf({ body, headers }: Response): Promise<string> {
   }
   cancelTimer();
   stop();
-  const text = lenientBodyText(bytes, headers.get("content-type") ?? "");
-  return text.trim().slice(0, EXCERPT_LENGTH_MAX);
+  return lenientBodyText(bytes, headers.get("content-type") ?? "");
 }

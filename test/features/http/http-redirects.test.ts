@@ -11,7 +11,8 @@ const openRedirecting = (status: number, target: () => string) =>
   });
 
 test.each([
-  [301, "POST", "GET", ""],
+  [301, "GET", "GET", ""],
+  [303, "POST", "GET", ""],
   [302, "PUT", "PUT", "1"],
   [303, "PUT", "GET", ""],
   [307, "POST", "POST", "1"],
@@ -23,9 +24,33 @@ test.each([
   expect(server.arrived[1]?.headers).toMatchObject({ "x-key": "k", "idempotency-key": "task-1" });
 });
 
+test.each([301, 302])("redirect: %i fails a POST, and names the new origin", async (status) => {
+  await using other = await HttpServer.open((_request, response) => json(response, "Log in"));
+  await using server = await openRedirecting(status, () => other.url("/login"));
+  const task = httpTask({ name: "go", url: server.url(), allowPrivate: true });
+  const error = await failureOf(run(task, 1));
+  expect(error).toMatchObject({ code: "HTTP_STATUS", status, final: true });
+  expect(error.message).toContain(`a redirect to a URL of ${other.url("")}. `);
+  expect(other.connections).toBe(0);
+});
+
+test("redirect: a 302 fails a POST that a 307 has passed on, but not the GET after a 303", async () => {
+  const taskOf = (server: HttpServer) => httpTask({ name: "go", url: server.url() });
+  const openWith = (first: number) =>
+    HttpServer.open(({ path }, response) => {
+      if (path === "/") response.writeHead(first, { location: "/second" }).end();
+      else if (path === "/second") response.writeHead(302, { location: "/third" }).end();
+      else json(response, "done");
+    });
+  await using passingOn = await openWith(307);
+  expect(await failureOf(run(taskOf(passingOn), 1))).toMatchObject({ status: 302 });
+  await using seeOther = await openWith(303);
+  expect(await run(taskOf(seeOther), 1)).toBe("done");
+});
+
 test("redirect: a fixed URL may be private, another private origin may not follow from it", async () => {
   await using inner = await HttpServer.open((_request, response) => json(response, "inside"));
-  await using server = await openRedirecting(302, () => inner.url("/admin"));
+  await using server = await openRedirecting(307, () => inner.url("/admin"));
   const error = await failureOf(run(httpTask({ name: "go", url: server.url() })));
   expect(error).toMatchObject({ code: "HTTP_REFUSED_ADDRESS", final: true });
   expect(error.message).toContain('allowPrivate: ["127.0.0.1"]');
@@ -80,7 +105,7 @@ test.each([
 });
 
 test("redirect: one that leads to itself ends at the bound", async () => {
-  await using server = await openRedirecting(302, () => "/");
+  await using server = await openRedirecting(307, () => "/");
   const task = httpTask({ name: "go", url: server.url(), redirects: 3 });
   const error = await failureOf(run(task));
   expect(error).toMatchObject({ code: "HTTP_BAD_RESPONSE", final: true });

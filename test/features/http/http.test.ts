@@ -137,7 +137,7 @@ test.each([
   const task = httpTask({ name: "read", url: server.url("/x?token=hidden") });
   const error = await failureOf(run(task));
   expect(error).toMatchObject({ code: "HTTP_STATUS", status, final, body: "because" });
-  expect(error.message).toMatch(/^POST http:.*\/x returned \d+ [A-Z].*: because$/);
+  expect(error.message).toMatch(/^POST http:\/\/[\d.:]+ returned \d+ [A-Z].*: because$/);
   expect(error.message).not.toContain("hidden");
 });
 
