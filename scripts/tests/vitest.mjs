@@ -19,7 +19,8 @@ export async function runVitest(run) {
   // As an option, it would replace the phases of the projects. Read by vitest.config.ts.
   const { sequence = {}, reporter = [], ...others } = options;
   process.env.ETASK_TESTS_SEQUENCE = JSON.stringify(sequence);
-  process.env.NODE_ENV ??= "test";
+  // Also in place of "production", where the programs of the tests would get no default store.
+  process.env.NODE_ENV = "test";
   const passOf = (file) => passes.ofTestFile(file.project.name, nameOf(file));
   const recorder = createRecorder(passOf, run.recordsRefusals);
   const { createVitest } = await import("vitest/node");

@@ -8,6 +8,7 @@ import { isIPv6 } from "node:net";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { addressText, isLoopback } from "../base/text/address-text.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
+import { requireIntendedStore } from "../env/intended-store.ts";
 import { fallbackWarning } from "../env/store-warnings.ts";
 import { commandMethod } from "../kinds/command/command-method.ts";
 import { serveAgent } from "../kinds/rpc/agent.ts";
@@ -16,7 +17,7 @@ import type { AgentOptions } from "../kinds/rpc/agent-options.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { type AgentSettings, readAgentConfig, readKeysFile } from "./agent-config.ts";
 import { AgentSources } from "./agent-sources.ts";
-import { type Cli, type StoreUse, storeChoiceOf, storeUrlOf } from "./cli.ts";
+import { type Cli, chosenStore, type StoreUse, storeChoiceOf, storeUrlOf } from "./cli.ts";
 import { startLog } from "./start-log.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 import type { WorkerLogLevel } from "./worker-log.ts";
@@ -38,9 +39,10 @@ export async function runRpcAgent(
   for (const note of sources.unitNotes()) cli.output.note(note);
   const options = await agentOptionsOf(cli, sources);
   const fileStore = config?.settings.store;
-  const { url, isDefault, storeConfig, codec } = await resolveStore(cli, args, sources, fileStore);
+  const { url, chosen, storeConfig, codec } = await resolveStore(cli, args, sources, fileStore);
+  requireIntendedStore(chosen, cli.env);
   using log = await startLog(cli.output, args.logLevel);
-  const warning = isDefault ? fallbackWarning(url, cli.env) : undefined;
+  const warning = chosen.isFallback ? fallbackWarning(url, cli.env) : undefined;
   if (warning !== undefined) log.warn(warning);
   using stop = catchStopSignals(cli.clock);
   const store = storeConfig ?? url;
@@ -60,7 +62,7 @@ async function resolveStore(cli: Cli, args: StoreUse, sources: AgentSources, fil
   const store = choice.store ?? fileStore;
   const checkUrl = () => storeUrlOf(cli, store === undefined ? args : { store });
   const url = choice.store === undefined ? await sources.check(["store"], checkUrl) : checkUrl();
-  return { ...choice, url, isDefault: store === undefined };
+  return { ...choice, url, chosen: chosenStore(cli, { ...choice, ...(store && { store }) }, url) };
 }
 
 /** Validates the settings, checks each method's program, and returns the agent's options. */

@@ -14,13 +14,13 @@ test("store warnings: only an unrecorded file of the current mode is named", asy
   });
   const path = join(folder, ".env.production");
   await writeFile(path, "ETASK_STORE=etcd://db:2379");
-  const warningFor = (paths: string[], env: NodeJS.Dict<string>) =>
-    loadProcessEnv({ folder, paths }, env).modeWarning;
+  const refusalFor = (paths: string[], env: NodeJS.Dict<string>) =>
+    loadProcessEnv({ folder, paths }, env).disputed?.[0]?.text;
 
-  expect(warningFor([], { NODE_ENV: "production" })).toContain(`${path} sets another ETASK_STORE`);
-  expect(warningFor([path], { NODE_ENV: "production" })).toBeUndefined();
-  expect(warningFor([], { NODE_ENV: "production", ETASK_STORE: "memory:" })).toBeUndefined();
-  expect(warningFor([], {})).toBeUndefined();
+  expect(refusalFor([], { NODE_ENV: "production" })).toContain(`${path} sets another ETASK_STORE`);
+  expect(refusalFor([path], { NODE_ENV: "production" })).toBeUndefined();
+  expect(refusalFor([], { NODE_ENV: "production", ETASK_STORE: "memory:" })).toBeUndefined();
+  expect(refusalFor([], {})).toBeUndefined();
   await writeFile(path, "ETASK_STORE=etcd://db:2379\nETASK_TOKEN=cut#short");
-  expect(warningFor([], { NODE_ENV: "production" })).toContain("sets another ETASK_STORE");
+  expect(refusalFor([], { NODE_ENV: "production" })).toContain("sets another ETASK_STORE");
 });

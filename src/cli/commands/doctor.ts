@@ -20,9 +20,10 @@ import { openStore } from "../../store/open-store.ts";
 import { redactStoreUrl, type StoreConfig, storeLocationOf } from "../../store/store-url.ts";
 import {
   type Cli,
+  chosenStore,
   type GlobalOptions,
   isMissing,
-  MISSING_STORE_ADVICE,
+  missingStoreAdvice,
   type StoreUse,
   storeChoiceOf,
   storeUrlOf,
@@ -82,7 +83,8 @@ async function doctor(
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!selftestFlag && isMissing(url)) {
-    const advice = { advice: MISSING_STORE_ADVICE, hint: MISSING_STORE_ADVICE };
+    const hint = missingStoreAdvice(cli, chosenStore(cli, options, url));
+    const advice = { advice: hint, hint };
     return printFinding(cli, warning("store-missing", "the store does not exist yet", advice));
   }
   let opened = false;

@@ -15,12 +15,12 @@ const STOPS_ITS_WORKER = `
   export const app = createApp({ tasks: [stop] });
   await stop.delay();`;
 
-/** Runs `code` as a module of a new project. */
+/** Runs `code` as a module of a project that has a default folder. */
 async function warningsOf(code: string, env: object, args: string[] = [], from = "project") {
   const folder = await mkdtemp(join(tmpdir(), "etask-fallback-"));
   onTestFinished(() => rm(folder, { recursive: true, force: true }));
   const file = join(folder, "project/app.mjs");
-  await mkdir(join(folder, "project"));
+  await mkdir(join(folder, "project/.etask"), { recursive: true });
   await writeFile(join(folder, "project/package.json"), "{}");
   const etask = JSON.stringify(join(ROOT, "dist/index.js"));
   await writeFile(file, `import { createApp, defineTask } from ${etask};\n${code}`);

@@ -27,14 +27,33 @@ test.each(["utf8", "latin1", "utf16le"] as const)(
   },
 );
 
-test("--env-file: works before and after the command, and the first file wins", async () => {
+/** Runs `tasks list` between two env files, of which the first names the sandbox's store. */
+async function listWith(secondText: (store: string) => string, ...flags: string[]) {
   await using sandbox = await makeSandbox();
   const first = join(sandbox.directory, "first.env");
   const second = join(sandbox.directory, "second.env");
-  await writeFile(first, `ETASK_STORE=${sandbox.store}`);
-  await writeFile(second, `ETASK_STORE=${sandbox.store}-other`);
-  const { code, stderr } = await within("--env-file", first, "tasks", "list", "--env-file", second);
+  await writeFile(first, `ETASK_STORE=${sandbox.store}\nCITY=Rome`);
+  await writeFile(second, secondText(sandbox.store));
+  const args = ["--env-file", first, "tasks", "list", "--env-file", second, ...flags];
+  return { first, second, store: sandbox.store, ...(await within(...args)) };
+}
+
+test("--env-file: works before and after the command, and the first file wins", async () => {
+  const { code, stderr, store } = await listWith((same) => `ETASK_STORE=${same}\nCITY=Oslo`);
   expect(code).toBe(0);
-  expect(stderr).toContain("different values for ETASK_STORE");
-  expect(stderr).toContain(`The store ${sandbox.store} does not exist yet`);
+  expect(stderr).toContain("different values for CITY. The first file wins");
+  expect(stderr).toContain(`The store ${store} does not exist yet`);
+});
+
+test.each(["embedded:secret", ""])("--env-file: a second store %j is refused", async (other) => {
+  const { code, stderr, first, second } = await listWith(() => `ETASK_STORE=${other}`);
+  expect(code).toBe(2);
+  expect(stderr).toContain(`${first} and ${second} set different values for ETASK_STORE`);
+  expect(stderr).not.toContain("secret");
+});
+
+test("--env-file: --store decides between two stores", async () => {
+  const { code, stderr } = await listWith(() => "ETASK_STORE=embedded:a", "--store", "embedded:b");
+  expect(code).toBe(0);
+  expect(stderr).toContain("The store embedded:b does not exist yet");
 });

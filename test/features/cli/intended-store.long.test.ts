@@ -32,7 +32,7 @@ function expectWarning(output: { stdout: string; stderr: string }, warning: stri
 
 test.each<[Record<string, string>, object, string?]>([
   [{ ".env.development.local": OTHER }, {}, ".env.development.local sets another"],
-  [{ ".env.production": OTHER }, { NODE_ENV: "production" }, ".env.production sets another"],
+  [{ ".env.staging": OTHER }, { NODE_ENV: "staging" }, ".env.staging sets another"],
   [
     { ".env": `A=secret\n${SHOP}`, ".env.development": `ETASK_STORE=embedded:\${A}` },
     {},
@@ -74,7 +74,7 @@ test.each<[string, string, object, string?]>([
 test.each<[string, object, string, string?]>([
   ["", {}, ".etask"],
   ["", { ETASK_STORE: "embedded:shop" }, "shop"],
-  ["", { NODE_ENV: "production" }, ".etask", "no store is configured"],
+  ["", { DATABASE_URL: "file:shop.db" }, ".etask", "no store is configured"],
   ["store: DEFAULT_STORE", { ETASK_STORE: "embedded:shop" }, ".etask"],
 ])("serveAgent({ %s }) with %j uses %s", async (options, env, folder, warning) => {
   await using project = await makeProject({

@@ -56,19 +56,36 @@ test.each([
 
 test("--env-file: works anywhere in any command, and names the variables that conflict", async () => {
   await using project = await makeProject({
-    "a.env": "ETASK_STORE=embedded:first\nSAME=1\nSET=1",
-    "b.env": "ETASK_STORE=embedded:second\nSAME=1\nSET=2",
+    "a.env": "ETASK_STORE=embedded:first\nCITY=Rome\nSAME=1\nSET=1",
+    "b.env": "CITY=second\nSAME=1\nSET=2",
     "tasks.js": TASKS,
   });
   const command = "--env-file a.env enqueue --env-file b.env echo";
   const { stdout: id, stderr } = await project.etask(command, { SET: "0" });
-  expect(stderr).toContain("different values for ETASK_STORE. The first file wins");
+  expect(stderr).toContain("different values for CITY. The first file wins");
   expect(stderr).not.toContain("second");
   expect((await project.etask(`tasks get --env-file a.env ${id}`)).code).toBe(0);
   const worker = project.start(
     "--app tasks.js worker --queue mail --env-file a.env --env-file b.env",
   );
-  expect(await worker.line("stderr", Boolean)).toContain("for ETASK_STORE, SET.");
+  expect(await worker.line("stderr", Boolean)).toContain("for CITY, SET.");
+});
+
+test("--env-file: a conflict is refused in any variable from which the app takes its store", async () => {
+  await using project = await makeProject({
+    "a.env": "DATABASE_URL=embedded:first",
+    "b.env": "DATABASE_URL=embedded:second",
+    "own.js": `import "etask/env";
+      import { createApp } from "etask";
+      export const app = await createApp({ store: process.env.DATABASE_URL });`,
+  });
+  const command = "tasks list --env-file a.env --env-file b.env";
+  expect(await project.etask(`${command} --app own.js`)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("a.env and b.env set different values for DATABASE_URL"),
+  });
+  expect((await project.etask(`${command} --app own.js --store embedded:first`)).code).toBe(0);
+  expect((await project.etask(command)).code).toBe(0);
 });
 
 test("--app stores the limits, so a command can change one in a new store", async () => {
