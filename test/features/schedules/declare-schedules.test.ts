@@ -22,7 +22,7 @@ async function setup() {
   const declare = async (name: string, ...schedules: DeclaredSchedule[]) => {
     const store = withoutCodec(world.storage.open());
     const declarations = await resolveDeclared(name, schedules, () => undefined);
-    await requireStorable(store, declarations);
+    await requireStorable(store, declarations, world.clock.now());
     return declareSchedules(store, world, declarations);
   };
   return {
@@ -260,20 +260,71 @@ test("declared: what the code has no more goes on, and is named until it is remo
   expect(await dropped()).toEqual([]);
 });
 
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+
 test.each([
-  ["now", (now: number) => now + 1, 2],
-  ["in an hour, in whole seconds", (now: number) => now - (now % 1_000) + 3_600_000, 2],
-  ["fixed", () => Date.UTC(2020, 0), 0],
-  ["changed by a minute", (_: number, deploy: number) => Date.UTC(2020, 0, 1, 0, deploy), 0],
-])("declared: only a start that follows the clock is reported: %s", async (_, startAt, count) => {
+  ["now", (now: number) => now - 50],
+  ["now, in whole seconds", (now: number) => now],
+  ["in an hour", (now: number) => now + HOUR - 50],
+  ["in a month, in whole seconds", (now: number) => now + 30 * DAY],
+])("declared: a start that follows the clock keeps its first value: %s", async (_, startAt) => {
   await using s = await setup();
-  using moves = noteEvents("etask:schedule:start-moves");
-  for (const deploy of [0, 1, 2]) {
-    const start = new Date(startAt(s.world.clock.now(), deploy));
-    await s.declare("shop", every(86_400_000, { start }));
-    await s.world.clock.advance(90_000);
+  const { clock } = s.world;
+  const deploy = async (input: string) => {
+    const start = new Date(startAt(clock.now()));
+    const compare = await s.declare("shop", every(7 * DAY, { start, input }));
+    // Otherwise a worker would report a difference, and store its own start.
+    for (const { hash, stored } of await compare()) expect(hash).toBe(stored?.hash);
+    return s.app.schedules.get("s");
+  };
+  const first = await deploy("a");
+  await clock.advance(DAY);
+  expect(await deploy("a")).toEqual(first);
+  for (const input of ["b", "b", "c"]) {
+    await s.app.schedules.pause("s");
+    await clock.advance(HOUR);
+    await s.app.schedules.resume("s");
+    await clock.advance(HOUR);
+    expect(await deploy(input)).toMatchObject({ input, start: first?.start });
   }
-  expect(moves.seen).toEqual(Array(count).fill({ schedule: "s" }));
+  expect(s.superseded).toEqual([]);
+});
+
+test.each([0, HOUR])("declared: a start in %i ms that is added later stays, too", async (ms) => {
+  await using s = await setup();
+  const { clock } = s.world;
+  await s.declare("shop", every(7 * DAY));
+  const start = new Date(clock.now() + DAY + ms - 50);
+  for (const input of ["a", "b", "c"]) {
+    await clock.advance(DAY);
+    await s.declare("shop", every(7 * DAY, { start: new Date(clock.now() + ms - 50), input }));
+  }
+  expect(await s.app.schedules.get("s")).toMatchObject({ start, input: "c" });
+});
+
+test("declared: processes that open at once agree on a start of now", async () => {
+  await using s = await setup();
+  const open = (ms: number) =>
+    s.declare("shop", every(DAY, { start: new Date(s.world.clock.now() - ms) }));
+  for (const compare of await Promise.all([10, 20, 30].map(open))) {
+    for (const { hash, stored } of await compare()) {
+      expect(stored).toMatchObject({ hash, superseded: [] });
+    }
+  }
+});
+
+test.each([
+  ["by a minute", Date.UTC(2020, 0), () => Date.UTC(2020, 0, 1, 0, 1)],
+  ["to a minute ago", Date.UTC(2020, 0), (now: number) => now - 60_000],
+  ["from a future date to now", Date.UTC(2099, 0), (now: number) => now - 50],
+  ["from a past date to tomorrow", Date.UTC(2020, 0), (now: number) => now + DAY - 50],
+])("declared: a start that is changed %s is stored", async (_, before, startAt) => {
+  await using s = await setup();
+  await s.declare("shop", every(DAY, { start: new Date(before) }));
+  await s.world.clock.advance(90_000);
+  const start = new Date(startAt(s.world.clock.now()));
+  await s.declare("shop", every(DAY, { start }));
+  expect(await s.app.schedules.get("s")).toMatchObject({ start });
 });
 
 test("a list reads the workers once, and only if a schedule is marked as dropped", async () => {
