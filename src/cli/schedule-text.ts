@@ -57,6 +57,7 @@ function factsOf(schedule: ScheduleView): Facts {
     retention: jsonText(schedule.retention),
     declared: declared && `by the app ${declared.app}, version ${declared.version}`,
     paused: paused && pauseText(paused),
+    stopped: declared?.stopped ? "no running worker declares it" : undefined,
     "next run": timeText(schedule.nextRun),
     fired: String(schedule.fired),
     skipped: String(schedule.skipped),

@@ -19,6 +19,7 @@ import type { RetentionRecord, RetryRecord, TimeoutRecord } from "../task/record
 import type { TaskState } from "../task/records/state.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import type { DstRecord } from "./cron-ticks.ts";
+import type { Standing } from "./dropped-schedules.ts";
 import type { RunNow } from "./runs.ts";
 import type { Overlap } from "./schedule-record.ts";
 
@@ -52,7 +53,7 @@ export interface ScheduleView extends SettingsView {
   readonly retry: RetryRecord | undefined;
   readonly retention: RetentionRecord | undefined;
   readonly paused: PauseView | undefined;
-  /** The next run; `undefined` while it is paused, and if there are no more runs. */
+  /** The next run; `undefined` while it is paused or stopped, and if there are no more runs. */
   readonly nextRun: Date | undefined;
   /** The instant of its last run that was not triggered by hand. */
   readonly lastRun: Date | undefined;
@@ -74,8 +75,10 @@ export interface ScheduleView extends SettingsView {
 export interface DeclaredView {
   readonly app: string;
   readonly version: number;
-  /** Since when the code no longer declares it. It goes on until it is removed. */
+  /** Since when the code no longer declares it. */
   readonly droppedAt: Date | undefined;
+  /** Whether it starts no runs, because the workers that have its task no longer declare it. */
+  readonly stopped: boolean;
 }
 
 /** A run as the API returns it. */
@@ -96,9 +99,11 @@ export interface RunView {
 export function scheduleView(
   { name, record, revision }: StoredSchedule,
   runs: readonly RunNow[],
+  standing: Standing,
 ): ScheduleView {
   const { definition, paused, declared } = record;
   const { rhythm } = definition;
+  const stopped = standing === "stopped";
   return {
     name,
     task: definition.task,
@@ -125,7 +130,7 @@ export function scheduleView(
     retry: definition.retry,
     retention: definition.retention,
     paused: paused && { at: new Date(paused.at), by: paused.by, reason: paused.reason },
-    nextRun: paused ? undefined : dateOf(record.nextTick),
+    nextRun: paused || stopped ? undefined : dateOf(record.nextTick),
     lastRun: dateOf(record.runs.findLast(({ triggered }) => !triggered)?.tick),
     runs: runs.map(runView),
     fired: record.fired,
@@ -134,7 +139,8 @@ export function scheduleView(
     declared: declared && {
       app: declared.app,
       version: declared.version,
-      droppedAt: dateOf(declared.droppedAt),
+      droppedAt: standing === "wanted" ? undefined : dateOf(declared.droppedAt),
+      stopped,
     },
     createdAt: new Date(record.createdAt),
     updatedAt: new Date(record.updatedAt),

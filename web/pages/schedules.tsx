@@ -42,7 +42,7 @@ export function SchedulesPage() {
                   <td>
                     {schedule.declared?.droppedAt && (
                       <span class="state failed" title="The app no longer declares it.">
-                        no longer in the code
+                        {schedule.declared.stopped ? "stopped" : "no longer in the code"}
                       </span>
                     )}
                     {schedule.paused ? (
@@ -109,10 +109,13 @@ export function SchedulePage({ name }: { readonly name: string }) {
               {rhythmText(schedule)} in{" "}
               <a href={linkTo("queue", schedule.queue)}>{schedule.queue}</a>.
               {schedule.declared && ` Declared by the app ${schedule.declared.app}`}
-              {schedule.declared?.droppedAt && ", whose code no longer declares it: remove it"}
+              {schedule.declared?.droppedAt && ", whose code no longer declares it"}
               {schedule.declared && "."}
               <Tags of={schedule.tags} />
             </p>
+            {schedule.declared?.stopped && (
+              <p class="note warn">Stopped, because no running worker declares it.</p>
+            )}
             {schedule.paused && (
               <p class="note warn">
                 Paused <Ago at={schedule.paused.at} />

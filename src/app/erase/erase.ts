@@ -22,11 +22,10 @@ import { durationMs } from "../../base/time/duration.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 import type { BeatOptions } from "../../beat/beat-options.ts";
 import { historyMsMax } from "../../beat/compactor.ts";
-import { declaredIn } from "../../broker/declarations/live-declarers.ts";
 import { cancelTask } from "../../broker/moves/cancel.ts";
 import { deleteRequest } from "../../broker/requests/remove-requests.ts";
 import { type StoredSchedule, schedulesIn } from "../../schedule/change-schedule.ts";
-import { isDropped } from "../../schedule/dropped-schedules.ts";
+import { standingsIn } from "../../schedule/dropped-schedules.ts";
 import { readBounded, readInBatches } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
@@ -399,5 +398,6 @@ class Erasure {
  * anew for each schedule, because a removal cannot be undone.
  */
 async function isDeclared(store: Store, schedule: StoredSchedule): Promise<boolean> {
-  return schedule.record.declared !== undefined && !(await isDropped(schedule, declaredIn(store)));
+  if (!schedule.record.declared) return false;
+  return (await standingsIn(store)(schedule)) === "wanted";
 }

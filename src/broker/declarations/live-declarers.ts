@@ -6,7 +6,7 @@
 import { digestOf } from "../../base/values/digest.ts";
 import type { Store } from "../../store/store.ts";
 import { DECLARING_BEATS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
+import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
 import { type Declarations, decodeDeclaringBeat } from "../../task/records/declarations.ts";
 import { type Declarer, declarationOf } from "./rule.ts";
@@ -34,10 +34,16 @@ export function processOf({ id }: { readonly id: string }): string {
   return `worker ${id}`;
 }
 
-/** Reads the declarations of all live workers and Beats, with one range read for each group. */
-export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
+/**
+ * Reads the declarations of all live workers and Beats, with one range read for each group. A
+ * caller that has just read the workers passes them.
+ */
+export async function readDeclarers(
+  store: Store,
+  liveWorkers?: readonly LiveWorker[],
+): Promise<LiveDeclarers> {
   const [workers, beats] = await Promise.all([
-    readWorkers(store),
+    liveWorkers ?? readWorkers(store),
     readNamed(store, DECLARING_BEATS_RANGE, decodeDeclaringBeat),
   ]);
   const byKey = new Map<string, Declarer[]>();

@@ -95,6 +95,8 @@ export const OPERATING_STEPS = {
       connector: ". For the cause, run:",
     }),
   removeSchedule: (): AdvisedStep => advisedStep("If that was intended, remove the schedule"),
+  declareOrRemoveSchedule: (): AdvisedStep =>
+    advisedStep("Start a worker that declares the schedule, or remove it if it is obsolete"),
   passOptions: (options: readonly string[]): AdvisedStep =>
     advisedStep(`Pass these options in the SQL call: ${options.join(", ")}`),
 

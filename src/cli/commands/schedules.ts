@@ -50,10 +50,7 @@ export function addSchedules(program: Command, cli: Cli): void {
     },
     resume: {
       examples: ["nightly"],
-      render: ({ output }, { name, nextRun }: ScheduleView) =>
-        output.line(
-          nextRun ? `${name} runs next at ${timeText(nextRun)}` : `${name} has no more runs`,
-        ),
+      render: ({ output }, schedule: ScheduleView) => output.line(resumedText(schedule)),
     },
     trigger: {
       examples: ["nightly"],
@@ -133,23 +130,41 @@ async function list(run: CommandRun): Promise<void> {
     .filter(({ declared, nextRun }) => declared?.droppedAt && nextRun)
     .map(({ name }) => name);
   if (dropped.length > 0) run.cli.output.note(droppedText(dropped), { dropped });
+  const stopped = page.items.filter(({ declared }) => declared?.stopped).map(({ name }) => name);
+  if (stopped.length > 0) run.cli.output.note(stoppedText(stopped), { stopped });
 }
 
 function droppedText(names: readonly string[]): string {
-  const text = "These schedules were removed from the code but are still running";
+  return removalText("These schedules were removed from the code but are still running", names);
+}
+
+function stoppedText(names: readonly string[]): string {
+  return removalText(
+    `These schedules have stopped, because no running worker declares them`,
+    names,
+  );
+}
+
+function removalText(text: string, names: readonly string[]): string {
   return `${text}: ${firstFew(names)}. To remove one: etask schedules remove ${names[0]}`;
+}
+
+function resumedText({ name, nextRun, declared }: ScheduleView): string {
+  if (declared?.stopped) return `${name} stays stopped, because no running worker declares it`;
+  return nextRun ? `${name} runs next at ${timeText(nextRun)}` : `${name} has no more runs`;
 }
 
 const TITLES = ["NAME", "TASK", "WHEN", "NEXT RUN", "LAST RUN", "STATE", "FIRED"];
 
 function rowOf(schedule: ScheduleView): string[] {
-  const { name, task, paused, nextRun, runs, fired } = schedule;
+  const { name, task, paused, declared, nextRun, runs, fired } = schedule;
   const last = runs.at(-1);
+  const next = declared?.stopped ? "stopped" : timeText(nextRun);
   return [
     name,
     task,
     whenText(schedule),
-    paused ? "paused" : (timeText(nextRun) ?? "-"),
+    paused ? "paused" : (next ?? "-"),
     timeText(last?.tick) ?? "-",
     last?.state ?? "-",
     String(fired),

@@ -28,7 +28,7 @@ export const SCHEDULE: View = {
     const name = query.get("name") ?? "";
     const found = await app.schedules.get(name, past);
     if (!found) throw new NotFound(`There is no schedule ${name}.`);
-    const runs = await app.schedules.preview(name, PREVIEWED_RUNS);
+    const runs = found.declared?.stopped ? [] : await app.schedules.preview(name, PREVIEWED_RUNS);
     const next = runs.map((date) => date.toISOString());
     const schedule = asSent(redactedSchedule(found, deps.redact));
     return { schedule, next, ...momentOf(deps) } satisfies ScheduleAnswer;

@@ -54,6 +54,7 @@ export const DEFINITION_STEPS: OperatingCases<
   | "keepBeatRunning"
   | "endOverlap"
   | "removeSchedule"
+  | "declareOrRemoveSchedule"
   | "passOptions"
 > = {
   listRest: {
@@ -173,14 +174,37 @@ export const DEFINITION_STEPS: OperatingCases<
   },
 
   removeSchedule: {
-    async "a deploy has renamed it"(stage, step) {
-      await stage.world.drive((await start(stage, "old")).close());
+    async "a deploy has renamed one that no worker declared"(stage, step) {
+      const { tasks, options } = codeOf(stage, "old");
+      await stage.world.drive((await stage.world.app(tasks, options)).close());
       const app = await start(stage, "new", { name: "renamed" });
       await stage.skip("1m");
       const { fix } = await advised(stage, "schedule-dropped", step());
       expect(fix).toEqual({ action: "removeSchedule", schedule: "daily" });
       await stage.world.drive(app.schedules.remove("daily"));
       await expectRuns(stage, "new");
+    },
+  },
+
+  declareOrRemoveSchedule: {
+    async "a deploy has renamed it"(stage, step) {
+      await stage.world.drive((await start(stage, "old")).close());
+      const app = await start(stage, "new", { name: "renamed" });
+      await stage.skip("6m");
+      const { fix } = await advised(stage, "schedule-dropped", step());
+      expect(fix).toEqual({ action: "removeSchedule", schedule: "daily" });
+      await stage.world.drive(app.schedules.remove("daily"));
+      await expectRuns(stage, "new");
+      await expectGone(stage, "schedule-dropped");
+    },
+    async "the only worker that declares it is down"(stage, step) {
+      await deploy(stage, codeOf(stage, "run").tasks, {}, { name: "shop" });
+      await stage.world.drive((await start(stage, "run")).close());
+      await stage.skip("6m");
+      await advised(stage, "schedule-dropped", step());
+      await start(stage, "run");
+      await expectRuns(stage, "run");
+      await expectGone(stage, "schedule-dropped");
     },
   },
 

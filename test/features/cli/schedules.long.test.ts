@@ -130,3 +130,35 @@ test("schedules: those that an app module declares are stored and run by its wor
   const shown = await schedules(sandbox, "get", "often", "--json");
   expect(jsonLines(shown.stdout)[0]).toMatchObject({ declared: { app: "default", version: 0 } });
 });
+
+test("schedules: one that has stopped is shown so, until it is removed as advised", async () => {
+  await using sandbox = await makeSandbox();
+  const etask = new URL("../../../dist/index.js", import.meta.url).href;
+  const startWith = async (name: string) => {
+    const file = join(sandbox.directory, `${name}.mjs`);
+    await writeFile(
+      file,
+      `import { defineSchedule, defineTask } from ${JSON.stringify(etask)};
+       export const tick = defineTask({ name: "tick", run: () => 1 });
+       export const often = defineSchedule({ name: "${name}", task: tick, every: "1s" });`,
+    );
+    const worker = sandbox.start("worker", "--app", file, "--log-level", "debug", "--json");
+    await worker.line("stdout", (line) => line.includes(`${name}@`));
+    return worker;
+  };
+  const old = await startWith("old");
+  old.signal("SIGTERM");
+  await old.ended;
+  const worker = await startWith("new");
+  await worker.line("stdout", (line) => line.includes("etask schedules remove old"));
+  const list = await schedules(sandbox, "list");
+  expect(list.stdout).toMatch(/^old .* stopped /m);
+  expect(list.stdout + list.stderr).toMatch(/have stopped.*: etask schedules remove old/);
+  const shown = await schedules(sandbox, "get", "old");
+  expect(shown.stdout).toMatch(/^stopped +no running worker declares it/m);
+  expect(shown.stdout).not.toContain("next run");
+  expect((await schedules(sandbox, "resume", "old")).stdout).toContain("old stays stopped");
+  await schedules(sandbox, "remove", "old");
+  const after = await schedules(sandbox, "list");
+  expect(after.stdout + after.stderr).not.toContain("stopped");
+});

@@ -38,15 +38,12 @@ async function isReported({ world }: ScheduleWorld): Promise<boolean> {
 
 test.each(["shop", "default"])("the last schedule of the app %s is reported", async (name) => {
   await using s = await createScheduleWorld();
-  using dropped = noteEvents("etask:schedule:dropped");
   const stopOld = await work(s, "mail", { name, scheduled: "mail" });
   await work(s, "mail", { name });
-  expect([dropped.seen, await isReported(s)]).toEqual([[], false]);
+  expect(await isReported(s)).toBe(false);
   await stopOld();
   expect(await isReported(s)).toBe(true);
-  await work(s, "mail", { name });
-  expect(dropped.seen).toMatchObject([{ schedule: "report" }]);
-  expect((await s.app.schedules.get("report"))?.nextRun).toBeDefined();
+  expect((await s.app.schedules.get("report"))?.nextRun).toBeUndefined();
   await open(s, "mail", { name, scheduled: "mail" });
   expect(await isReported(s)).toBe(false);
 });
