@@ -9,6 +9,7 @@
  * type in `ScheduleKinds`, and its check in `KIND_CHECKS`.
  */
 import type { ResolvedClaim, ResolvedDebounce } from "../task/define/claim.ts";
+import { WORKER_ADDED_OPTIONS } from "../task/define/enqueue-options.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
 import type { LimitRecord } from "../task/records/limit-record.ts";
 import { isLimitRecords } from "../task/records/limit-record.ts";
@@ -33,6 +34,14 @@ import type { TimingRecord } from "./timing.ts";
 export const BUFFERED_MAX = 100;
 /** Number of last runs that a schedule remembers. */
 export const RUNS_KEPT = 10;
+
+/** The options that no worker adds to a run, or reports as missing; see `settingsOfRuns`. */
+const SETTLED: readonly string[] = [
+  ...WORKER_ADDED_OPTIONS.filter((option) => option !== "limit" && option !== "atMostOnce"),
+  "queue",
+  "priority",
+  "unique",
+];
 
 /** What happens to a run if an earlier one has not ended. */
 export type Overlap = "skip" | "bufferOne" | "bufferAll" | "cancelOther" | "allow";
@@ -111,11 +120,18 @@ export function claimOfRuns(claims: Pick<DefinitionRecord, ClaimKind>): Resolved
   return debounce && { kind: "debounce", ...debounce };
 }
 
-/** Returns the settings that each run inherits, by leaving out the schedule's own fields. */
-export function settingsOfRuns(definition: DefinitionRecord): TaskSettings {
+/**
+ * Returns the settings that each run inherits, by leaving out the schedule's own fields.
+ *
+ * No deploy updates a schedule that is not declared. So its runs get `byName`, and the worker adds
+ * a `limit`, `atMostOnce` or `tags` that the task has gained since. All other options count as
+ * set, because the record does not say which ones were.
+ */
+export function settingsOfRuns({ definition, declared }: ScheduleRecord): TaskSettings {
   const { task, input, rhythm, jitterMs, overlap, catchUp, expiresInMs, ...rest } = definition;
   const { unique, throttle, debounce, ...settings } = rest;
-  return settings;
+  if (declared || settings.byName) return settings;
+  return { ...settings, byName: settings.limitsGiven ? [...SETTLED, "limit"] : SETTLED };
 }
 
 const RUN = {

@@ -10,6 +10,7 @@
 
 import type { RequestRecord } from "../../broker/requests/request-record.ts";
 import { schedulesIn } from "../../schedule/change-schedule.ts";
+import { settingsOfRuns } from "../../schedule/schedule-record.ts";
 import { pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { SCHEDULES_RANGE } from "../../task/keys/keyspace.ts";
@@ -52,9 +53,8 @@ async function* repeatableAfter(store: Store, loss: LossRecord): AsyncGenerator<
       // `nextTick` is the time of the next run, and `buffered` has due runs that have not started.
       if (record.paused || (nextTick > loss.at && buffered.length === 0)) return [];
       const { task: name, queue } = definition;
-      return [
-        { kind: "schedule", id, name, queue, state: "due", atMostOnce: atMostOnceOf(definition) },
-      ];
+      const atMostOnce = atMostOnceOf(settingsOfRuns(record));
+      return [{ kind: "schedule", id, name, queue, state: "due", atMostOnce }];
     });
   }
   for await (const requests of requestPages(store)) {
