@@ -52,6 +52,19 @@ test("batched: run() outside of a worker is a batch of one", async () => {
   expect(contexts[0]?.signal).toBe(context.signal);
 });
 
+test("batched: an error that Promise.allSettled has caught fails its task", async () => {
+  const error = new Error("too many");
+  const outputs = [
+    ...(await Promise.allSettled([Promise.reject(error), 1])),
+    { status: "rejected", reason: "no credit" },
+  ];
+  const row = batched({ name: "row" }, { size: 2 }, (rows: number[]) =>
+    rows.map((n) => outputs[n]),
+  );
+  await expect(row.run(0, {} as TaskContext)).rejects.toBe(error);
+  for (const n of [1, 2]) expect(await row.run(n, {} as TaskContext)).toBe(outputs[n]);
+});
+
 test.each(["step", "answer", "since"])("batched: ctx.%s is refused", async (method) => {
   const row = batched({ name: "row" }, { size: 2 }, (_rows: number[], ctx) => [
     ctx[method as never],

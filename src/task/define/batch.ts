@@ -258,8 +258,15 @@ function handlerOfOne(
     else callTogether([call], context);
     const output = await promise;
     if (isError(output)) throw output;
+    if (isRejection(output)) throw output.reason;
     return output;
   };
+}
+
+/** Whether an output is a failure from `Promise.allSettled`. */
+function isRejection(output: unknown): output is PromiseRejectedResult {
+  const { status, reason }: Partial<PromiseRejectedResult> = Object(output);
+  return status === "rejected" && isError(reason);
 }
 
 /**
