@@ -25,6 +25,7 @@ const SEVERITIES: Partial<Record<FindingCode, ProblemSeverity>> = {
   "definition-differs": "low",
   "etcd-setup": "low",
   "pause-forgotten": "low",
+  "schedule-dropped": "low",
   "schedule-task-unknown": "low",
   "store-missing": "low",
 };

@@ -1,7 +1,10 @@
 /** The page, used as people use it, in a real browser. */
+
 import axe from "axe-core";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { systemRandom } from "../../../src/base/values/random.ts";
+import { changeSchedule } from "../../../src/schedule/change-schedule.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { type Call, defineHeldTask } from "../../support/tasks.ts";
 import {
@@ -108,6 +111,23 @@ const stories = {
     expect((await cells.allTextContents()).slice(3, 5)).toEqual(["2", "0"]);
     await page.getByRole("link", { name: "later" }).click();
     await page.locator(".tile", { hasText: "Scheduled" }).getByText("2").waitFor();
+    expect(watched.faults).toEqual([]);
+  },
+  "a schedule that has stopped shows no next run": async (browser: Browser) => {
+    await using served = await serveDashboard([broken]);
+    const { app } = served;
+    await app.schedules.create("old", { task: broken, input: 1, cron: "0 3 1 1 *" });
+    const declared = { app: "shop", hash: "a", version: 0, superseded: [], ran: 1, droppedAt: 1 };
+    await changeSchedule(app.checkedStore, { random: systemRandom }, "old", (stored) =>
+      stored ? { ...stored.record, declared } : undefined,
+    );
+    await app.createWorker().start();
+    await using watched = await openPage(browser, `${served.url}#/schedules`);
+    const { page } = watched;
+    await page.getByRole("row", { name: /^old/ }).getByText("stopped").waitFor();
+    await page.getByRole("link", { name: "old", exact: true }).click();
+    await page.getByText("Stopped, because no running worker declares it.").waitFor();
+    expect(await page.getByRole("region", { name: "Next runs" }).locator("li").count()).toBe(0);
     expect(watched.faults).toEqual([]);
   },
   "a queue is paused with a reason, and goes on": async (browser: Browser) => {

@@ -252,6 +252,25 @@ test("a missed run waits for workers that restart, but not for those that stay a
   expect(s.ticked("old")).toEqual([3_600]);
 });
 
+test("an alert waits for a worker that restarts, and then says that it has stopped", async () => {
+  await using s = await createScheduleWorld();
+  const posts: string[] = [];
+  const alerts = { send: (post: unknown) => void posts.push(JSON.stringify(post)) };
+  const helper = await s.world.app([defineTask({ name: "bill", run() {} })], {
+    name: "shop",
+    alerts,
+  });
+  await s.world.drive(helper.createWorker().start());
+  await visit(s, ["a"]);
+  await s.world.clock.advance(MINUTE);
+  const restarted = await work(s, ["a"]);
+  await s.world.clock.advance(5 * MINUTE);
+  expect(posts).toEqual([]);
+  await close(s, restarted);
+  await s.world.clock.advance(3 * MINUTE);
+  expect(posts).toEqual([expect.stringContaining("has stopped")]);
+});
+
 test("a worker that runs until its queues are empty does not wait for it", async () => {
   await using s = await createScheduleWorld();
   const { clock } = s.world;
