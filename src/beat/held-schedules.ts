@@ -3,8 +3,8 @@
  * `catchUp` applies if one is declared again. The ticker holds
  *
  * - a schedule that has stopped (`schedule/dropped-schedules.ts`);
- * - for a short time, one that would stop if a worker had its task. That worker may be starting, and
- *   each deploy would otherwise run the schedule once more.
+ * - for a short time, one that would stop if a worker had its task. That worker may be starting,
+ *   and each deploy would otherwise run the schedule once more.
  *
  * Nothing is written. Declaring a schedule again changes its record, which ends the hold at once.
  * Only the workers are polled, with one read for all held schedules.

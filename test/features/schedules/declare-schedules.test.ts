@@ -92,7 +92,11 @@ test("declared: a raised version goes back to an earlier definition, for good", 
   expect(await s.every()).toBe(60_000);
   await s.declare("shop", every(30_000, { version: 2 }));
   expect(await s.every()).toBe(30_000);
-  expect((await s.app.schedules.get("s"))?.declared).toEqual({ app: "shop", version: 2, stopped: false });
+  expect((await s.app.schedules.get("s"))?.declared).toEqual({
+    app: "shop",
+    version: 2,
+    stopped: false,
+  });
 });
 
 test("declared: a new definition keeps the pause, the runs and the counts", async () => {
