@@ -1,6 +1,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { readSchedule } from "../../../src/schedule/change-schedule.ts";
 import { APP, jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 
 const schedules = (sandbox: Sandbox, ...args: string[]) => sandbox.etask("schedules", ...args);
@@ -142,15 +143,15 @@ test("schedules: one that has stopped is shown so, until it is removed as advise
        export const tick = defineTask({ name: "tick", run: () => 1 });
        export const often = defineSchedule({ name: "${name}", task: tick, every: "1s" });`,
     );
-    const worker = sandbox.start("worker", "--app", file, "--log-level", "debug", "--json");
-    await worker.line("stdout", (line) => line.includes(`${name}@`));
-    return worker;
+    return sandbox.start("worker", "--app", file, "--json");
   };
   const old = await startWith("old");
+  const stored = () => sandbox.within((app) => readSchedule(app.checkedStore, "old"));
+  await expect.poll(async () => (await stored())?.record.declared?.ran).toBe(1);
   old.signal("SIGTERM");
   await old.ended;
   const worker = await startWith("new");
-  await worker.line("stdout", (line) => line.includes("etask schedules remove old"));
+  await worker.line("stdout", (line) => /has stopped.*etask schedules remove old/.test(line));
   const list = await schedules(sandbox, "list");
   expect(list.stdout).toMatch(/^old .* stopped /m);
   expect(list.stdout + list.stderr).toMatch(/have stopped.*: etask schedules remove old/);
