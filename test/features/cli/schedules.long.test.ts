@@ -1,6 +1,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { readSchedule } from "../../../src/schedule/change-schedule.ts";
 import { APP, jsonLines, makeSandbox, type Sandbox } from "./command.ts";
 
 const schedules = (sandbox: Sandbox, ...args: string[]) => sandbox.etask("schedules", ...args);
@@ -129,4 +130,36 @@ test("schedules: those that an app module declares are stored and run by its wor
   await worker.ended;
   const shown = await schedules(sandbox, "get", "often", "--json");
   expect(jsonLines(shown.stdout)[0]).toMatchObject({ declared: { app: "default", version: 0 } });
+});
+
+test("schedules: one that has stopped is shown so, until it is removed as advised", async () => {
+  await using sandbox = await makeSandbox();
+  const etask = new URL("../../../dist/index.js", import.meta.url).href;
+  const startWith = async (name: string) => {
+    const file = join(sandbox.directory, `${name}.mjs`);
+    await writeFile(
+      file,
+      `import { defineSchedule, defineTask } from ${JSON.stringify(etask)};
+       export const tick = defineTask({ name: "tick", run: () => 1 });
+       export const often = defineSchedule({ name: "${name}", task: tick, every: "1s" });`,
+    );
+    return sandbox.start("worker", "--app", file, "--json");
+  };
+  const old = await startWith("old");
+  const stored = () => sandbox.within((app) => readSchedule(app.checkedStore, "old"));
+  await expect.poll(async () => (await stored())?.record.declared?.ran).toBe(1);
+  old.signal("SIGTERM");
+  await old.ended;
+  const worker = await startWith("new");
+  await worker.line("stdout", (line) => /has stopped.*etask schedules remove old/.test(line));
+  const list = await schedules(sandbox, "list");
+  expect(list.stdout).toMatch(/^old .* stopped /m);
+  expect(list.stdout + list.stderr).toMatch(/have stopped.*: etask schedules remove old/);
+  const shown = await schedules(sandbox, "get", "old");
+  expect(shown.stdout).toMatch(/^stopped +no running worker declares it/m);
+  expect(shown.stdout).not.toContain("next run");
+  expect((await schedules(sandbox, "resume", "old")).stdout).toContain("old stays stopped");
+  await schedules(sandbox, "remove", "old");
+  const after = await schedules(sandbox, "list");
+  expect(after.stdout + after.stderr).not.toContain("stopped");
 });
