@@ -40,7 +40,6 @@ const SETTLED: readonly string[] = [
   ...WORKER_ADDED_OPTIONS.filter((option) => option !== "limit" && option !== "atMostOnce"),
   "queue",
   "priority",
-  "unique",
 ];
 
 /** What happens to a run if an earlier one has not ended. */
