@@ -267,7 +267,7 @@ export class DashboardClient {
     const response = await this.#send(operation, undefined, {
       method: "POST",
       headers: { "content-type": "application/json", "x-etask": "1" },
-      body: JSON.stringify(withTagKept(input)),
+      body: JSON.stringify(withScopesKept(input, ["tag"])),
     });
     return (await response.json()) as Result;
   }
@@ -292,13 +292,15 @@ export class DashboardClient {
 }
 
 /**
- * Replaces `tag: undefined` with `null`, also in `filter`. JSON would drop the field, and the
- * operation would then select all tasks; `null` makes the server refuse the request.
+ * Replaces `undefined` with `null` in the fields that say whose tasks are meant. JSON would drop
+ * such a field, and so select the tasks of others; `null` makes the server refuse the request. Only
+ * changes of many tasks have a `filter`.
  */
-function withTagKept(input: { readonly tag?: unknown; readonly filter?: unknown }): object {
+function withScopesKept(input: unknown, scopes: readonly string[]): unknown {
   if (typeof input !== "object" || input === null || Array.isArray(input)) return input;
-  const filter = withTagKept(input.filter as object);
-  return { ...input, filter, ...("tag" in input && { tag: input.tag ?? null }) };
+  const kept: Record<string, unknown> = { ...input };
+  for (const name of scopes) if (name in kept) kept[name] ??= null;
+  return { ...kept, filter: withScopesKept(kept.filter, ["tag", "prefix", "name", "queue"]) };
 }
 
 /** Encodes a query for the address; a list becomes repeated parameters. */

@@ -41,8 +41,17 @@ function Range() {
   return typeof secondary.value === "object" ? <secondary.value.RangePicker /> : null;
 }
 
-/** The filter for actions, whose range stays as it was when the list was read. */
-function asListed(filter: TaskQuery, listedAt: string | undefined): TaskQuery {
+/**
+ * The filter for actions. Its range stays as it was when the list was read, and it omits the fields
+ * that the user has left empty, which an action would refuse.
+ */
+function asListed({ prefix, name, queue, ...others }: TaskQuery, listedAt?: string): TaskQuery {
+  const filter = {
+    ...others,
+    ...(prefix && { prefix }),
+    ...(name && { name }),
+    ...(queue && { queue }),
+  };
   if (typeof secondary.value !== "object" || !listedAt) return filter;
   return { ...filter, ...secondary.value.fixedRange(filter, listedAt) };
 }

@@ -1,4 +1,5 @@
 /** An action on all tasks that match a filter, after a question that says how many they are. */
+
 import { printable } from "../../src/base/text/printable.ts";
 import type { Act, TaskQuery } from "../../src/client/index.ts";
 import { notice, skippedText } from "../acting.ts";
@@ -7,6 +8,7 @@ import { shortId } from "../ids.ts";
 import { type Deed, wordsFor } from "./bulk.tsx";
 import { askAboutCautioned } from "./cautioned.tsx";
 import { confirm } from "./confirm.tsx";
+import { SEARCHED } from "./filters.tsx";
 import { rangeText } from "./range.tsx";
 
 /** Counts, asks and acts with the same filter, so its times must not be relative. */
@@ -31,7 +33,9 @@ export async function actOnMatching(
   const whose = filter.tag ? ` with the tag “${printable(filter.tag)}”` : "";
   const verb = action === "retry" || filter.tab === "failed" ? "failed" : "were active";
   const when = rangeText(filter) && ` that ${verb}${rangeText(filter)}`;
-  const text = `All matching tasks${whose}${when}, such as ${some}.${skippedText(would)}`;
+  const isAnyState = action === "remove" && !filter.state && SEARCHED.includes(filter.tab ?? "all");
+  const states = isAnyState ? " This includes pending and scheduled tasks." : "";
+  const text = `All matching tasks${whose}${when}, such as ${some}.${states}${skippedText(would)}`;
   const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
   const words = {
     ...wordsFor(request),

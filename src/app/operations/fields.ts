@@ -38,6 +38,8 @@ export interface Field {
    * refused, because dropping it would select the tasks of others too.
    */
   readonly scope?: true;
+  /** Set if a `scope` field takes the empty text, which selects everybody's tasks on purpose. */
+  readonly mayBeEmpty?: true;
   /** If the value is an object: its fields. */
   readonly fields?: InputFields;
   /** A permission that a caller needs to give this field, besides that of the operation. */
@@ -154,6 +156,15 @@ export const ENDED_FILTER: InputFields = {
     choices: FINAL_STATES,
   }),
 };
+
+/** A filter as a change of many tasks takes it: `prefix`, `name` and `queue` are scopes too. */
+export function changeFilter(filter: InputFields): InputFields {
+  return {
+    ...filter,
+    ...eachWith(onlyFields(filter, ["name", "queue"]), { scope: true }),
+    ...eachWith(onlyFields(filter, ["prefix"]), { scope: true, mayBeEmpty: true }),
+  };
+}
 
 const WHEN = {
   in: field("duration", "run after this delay; 0 means now"),

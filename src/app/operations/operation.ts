@@ -111,13 +111,11 @@ export function knownInput(name: string, operation: Operation, given: unknown): 
 function checkedFields(what: string, fields: InputFields, given: unknown): OperationInput {
   requireKnownKeys(what, given as object, Object.keys(fields));
   const entries = Object.entries(given as object).flatMap(([name, value]) => {
-    const { type, nullable, list, scope, fields: inner } = fields[name] as InputFields[string];
+    const field = fields[name] as InputFields[string];
+    const { type, nullable, list, scope, mayBeEmpty, fields: inner } = field;
     // Dropping an empty `scope` field, such as a tag, would select everybody's tasks.
-    if (scope && (value ?? "") === "") {
-      throw new InvalidOptionsError(
-        `${name} must not be empty; got ${shown(value)}. Pass a ${name}, or leave it out.`,
-      );
-    }
+    const isEmpty = value === "" ? !mayBeEmpty : value === undefined || value === null;
+    if (scope && isEmpty) throw emptyScope(name, value);
     if (value === undefined || (value === null && !nullable)) return [];
     if (type === "boolean") requireBoolean(name, value);
     if (!inner) return [[name, value]];
@@ -125,6 +123,13 @@ function checkedFields(what: string, fields: InputFields, given: unknown): Opera
     return [[name, value.map((each, index) => checkedFields(`${name}[${index}]`, inner, each))]];
   });
   return Object.fromEntries(entries);
+}
+
+/** The error for a `scope` field without a value. */
+export function emptyScope(name: string, value: unknown): InvalidOptionsError {
+  return new InvalidOptionsError(
+    `${name} must not be empty; got ${shown(value)}. Pass a ${name}, or leave it out.`,
+  );
 }
 
 /**

@@ -44,8 +44,12 @@ interface Match extends StuckRequest {
 }
 
 /** Whether a request alone shows that its task would meet all conditions of the filter. */
-export function isDecidedByRequest(filter: TaskFilter): boolean {
-  return Object.keys(filter).every((name) => TESTABLE_CONDITIONS.some((tested) => tested === name));
+export function isDecidedByRequest({ state, ...others }: TaskFilter): boolean {
+  // The task would begin in one of these two states.
+  const states = [state].flat();
+  const coversBoth = states.includes("pending") && states.includes("scheduled");
+  if (state !== undefined && !coversBoth) return false;
+  return Object.keys(others).every((name) => TESTABLE_CONDITIONS.some((tested) => tested === name));
 }
 
 /** Carries out the requests that match a valid filter. Returns the stuck ones that create tasks. */

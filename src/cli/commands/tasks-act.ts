@@ -60,6 +60,11 @@ the undos that may be lost, and a terminal asks. Recorded results stay, and noth
 --note records why you retry; --reason selects tasks by why they failed.
 `;
 
+const REMOVE_NOTES = `
+Filters and --all remove only finished tasks, unless --state names others, as in
+"--state pending scheduled". Running tasks cannot be removed.
+`;
+
 const RESOLVE_NOTES = `
 Use it when you have checked that the work was done, or to continue without it. With --step, or
 with the id of a child task, the workflow resumes as after a retry. Only the failure that ended it
@@ -152,7 +157,7 @@ export const CHANGE_COMMANDS: Presentations = {
   },
   remove: changeCommand("tasks.remove", {
     done: "removed",
-    notes: "Running tasks cannot be removed.",
+    notes: REMOVE_NOTES,
     examples: ["node-7/01J1RXAMZZ8M0S2T0V7Y6C2W5N", "--state failed --until 7d --dry-run"],
     render: ({ output }, { id }: { id: string }) => output.line(`${id} removed`),
   }),

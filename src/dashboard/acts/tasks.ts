@@ -9,7 +9,7 @@
  * applies as in the operations, and a group cannot be forced.
  */
 import { TASK_FILTER } from "../../app/operations/fields.ts";
-import type { OperationInput } from "../../app/operations/operation.ts";
+import { emptyScope, type OperationInput } from "../../app/operations/operation.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -30,7 +30,7 @@ import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
-import { isFinal } from "../../task/records/state.ts";
+import { isFinal, TASK_STATES } from "../../task/records/state.ts";
 import { requireRight } from "../access.ts";
 import { failureTest, groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, type Requester, runOperation } from "../operate.ts";
@@ -46,6 +46,8 @@ const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
 const SKIP_ALL = { skipWarnings: true, skipCautions: true };
 const FILTERS = ["tab", ...Object.keys(TASK_FILTER)];
+/** Without one of these fields, a filter would select the tasks of others too. */
+const SCOPES = ["prefix", "name", "queue"] as const;
 /** The tabs that can be acted on, with the state of their tasks if they have only one. */
 const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
   recent: undefined,
@@ -109,14 +111,17 @@ async function actOnFilter(
       `A filter can retry only failed or expired tasks; got state ${filter.state}.`,
     );
   }
-  if (action === "remove" && request.filter.tab === "failed" && filter.until !== undefined) {
+  const { tab } = request.filter;
+  if (action === "remove" && tab === "failed" && filter.until !== undefined) {
     return removeFailed(requester, filter, request);
   }
+  // A removal takes what its tab lists, and `recent` and `all` list every state.
+  const listed = action === "remove" && tab ? { state: TASK_STATES, ...filter } : filter;
   // Bulk cancel and remove take `reason` as an option; the other actions take it inside `change`.
   const isReasonInChange = reason && action !== "cancel" && action !== "remove";
   const options = isReasonInChange ? { change: { ...change, reason } } : { change, reason };
   const input = withoutEmptyFields({
-    filter,
+    filter: listed,
     ...options,
     dryRun,
     cursor,
@@ -265,6 +270,8 @@ function selectionOf(filter: TaskQuery, keys: readonly string[]): OperationInput
     );
   }
   const selection = withoutEmptyFields({ ...others, state: ofTab ?? state });
+  const emptied = SCOPES.find((name) => name in others && !(name in selection));
+  if (emptied) throw emptyScope(emptied, others[emptied]);
   if (Object.values(selection).some((value) => value !== false)) return selection;
   throw new InvalidOptionsError(
     "filter must select tasks by tab (waiting, scheduled, running, failed), " +

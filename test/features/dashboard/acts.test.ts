@@ -123,3 +123,31 @@ test.each<[string, Redact]>([
   expect(await client.act({ action: "retry", tasks, change })).toMatchObject({ done: 0 });
   expect(await app.tasks.get("a")).toMatchObject({ priority: 9, input: { card: CARD } });
 });
+
+test.each(["prefix", "name", "queue"])("a filter without its %s is refused", async (field) => {
+  await using shop = await serveShop();
+  const { client, app } = shop;
+  const before = await currentRevision(app.store);
+  const refusal = { status: 400, message: expect.stringContaining(`${field} must not be empty`) };
+  for (const value of [undefined, null, ""]) {
+    const filter = { name: "charge", queue: "default", [field]: value };
+    await expect(client.act({ action: "cancel", filter })).rejects.toMatchObject(refusal);
+    // An operation takes an empty prefix for all tasks.
+    if (field === "prefix" && value === "") continue;
+    for (const verb of ["cancel", "edit", "retry", "remove"]) {
+      await expect(client.call(`tasks.${verb}Many`, { filter })).rejects.toMatchObject(refusal);
+    }
+  }
+  expect(await currentRevision(app.store)).toBe(before);
+});
+
+test.each([
+  [undefined, []],
+  ["waiting", ["a"]],
+  ["scheduled", ["b"]],
+  ["all", ["a", "b"]],
+] as const)("a removal with the tab %s takes the waiting tasks %j", async (tab, ids) => {
+  await using shop = await serveShop();
+  const removed = await shop.client.act({ action: "remove", filter: { ...filter, tab } });
+  expect(removed.ids).toEqual(ids);
+});

@@ -72,7 +72,10 @@ test("many: by age and error; what runs cannot be removed and is counted", {
   await world.until(() => calls.length === 1);
   const old = { error: "E_RELAY", until: "5m" } as const;
   expect(await app.tasks.removeMany(old)).toMatchObject({ done: 2, skipped: 0 });
-  expect(await app.tasks.removeMany({ prefix: "" })).toMatchObject({ done: 1, skipped: 1 });
+  expect(await app.tasks.removeMany({ state: ["failed", "running"] })).toMatchObject({
+    done: 1,
+    skipped: 1,
+  });
   expect((await app.tasks.list()).items.map(({ id }) => id)).toEqual(["running"]);
 });
 
@@ -115,7 +118,7 @@ test("many: a forgotten filter does not mean all tasks", async () => {
   await using world = createWorld();
   const app = await world.app();
   await app.tasks.enqueue("t", 1);
-  for (const filter of [{}, { queue: undefined }] as object[]) {
+  for (const filter of [{}, { error: undefined }] as object[]) {
     await expect(app.tasks.cancelMany(filter)).rejects.toThrow('prefix: "" to select all');
     await expect(app.tasks.removeMany(filter)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   }
@@ -172,4 +175,34 @@ test("many: what came from a host whose clock is ahead fits, and what comes late
   await expect.poll(async () => (await app.tasks.get("z-late"))?.state).toBe("pending");
   expect((await app.tasks.retryMany({ state: "cancelled" })).ids).toEqual(ids);
   expect((await app.tasks.removeMany({ prefix: "" }, { dryRun: true })).done).toBe(7);
+});
+
+test("many: a removal takes only ended tasks, unless it names other states", async () => {
+  await using world = createWorld();
+  const { tasks } = await world.app();
+  await tasks.enqueue("t", 1, { id: "pending" });
+  await tasks.enqueue("t", 2, { id: "scheduled", in: "30d" });
+  await (await tasks.enqueue("t", 3, { id: "cancelled" })).cancel();
+  const removed = await tasks.removeMany({ until: 0, state: undefined } as object);
+  expect(removed).toMatchObject({ ids: ["cancelled"], skipped: 0 });
+  const waiting = await tasks.removeMany({ state: ["pending", "scheduled"] });
+  expect(waiting.ids).toEqual(["pending", "scheduled"]);
+});
+
+test.each(["prefix", "name", "queue"])("many: an undefined %s changes nothing", async (field) => {
+  await using world = createWorld();
+  const { tasks } = await world.app();
+  const { revision } = await tasks.enqueue("t", 1);
+  const filter = { name: "t", queue: "default", [field]: undefined };
+  for (const change of [
+    () => tasks.cancelMany(filter),
+    () => tasks.cancelMany(filter, { undo: false }),
+    () => tasks.editMany(filter, { priority: 1 }),
+    () => tasks.removeMany({ ...filter, state: "pending" }),
+    () => tasks.retryMany(filter),
+    () => tasks.retryMany(filter, { acceptCode: true }),
+  ]) {
+    await expect(change()).rejects.toThrow(`${field} is undefined`);
+  }
+  expect((await tasks.list(filter)).items).toMatchObject([{ revision }]);
 });

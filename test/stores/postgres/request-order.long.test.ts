@@ -249,7 +249,7 @@ test("bulk operations find committed requests while no worker runs", async () =>
   for (const key of ["a", "b", "c", "d", "e", "other"]) await request(key);
   expect((await tasks.cancelMany({ name: "sync", tag: "a" })).done).toBe(2);
   expect((await tasks.cancelMany({ tag: "b" }, { undo: false })).done).toBe(2);
-  expect((await tasks.removeMany({ queue: "c" })).done).toBe(2);
+  expect((await tasks.removeMany({ queue: "c", state: ["pending", "scheduled"] })).done).toBe(2);
   expect(await queues.purge("d", { confirm: "d" })).toBe(2);
   const { ids } = await tasks.editMany({ tag: "e" }, { priority: 9 });
   expect(ids).toHaveLength(2);
