@@ -45,15 +45,15 @@ export interface DashboardOptions<Own = OwnRequest> {
   /**
    * Returns the rights of whoever sent a request. `"local"` grants everything to everybody on this
    * machine, and only through `node`. Requests through a proxy on this machine count as local,
-   * unless they have `Forwarded`, `X-Forwarded-For` or a `Host` that is not local.
+   * unless they use HTTP/1.0, or have a header of a proxy or a `Host` that is not local.
    */
   readonly authorize: Authorize<Own> | "local";
   /** The name of this installation, such as "production", shown on every page. */
   readonly label?: string;
   /**
-   * Removes secrets from a task before it leaves the server, and returns the rest. It is not
-   * applied to logs: do not grant `payloads` to users who must not see them. Changing a task's
-   * input or result hides its streams.
+   * Removes secrets from a task before it leaves the server, and returns the rest. It gets each line
+   * of a log as the message of the task's `error`. Changing a task's input or result hides its log
+   * and its streams.
    */
   readonly redact?: Redact;
 }
@@ -73,6 +73,7 @@ export interface Dashboard {
 }
 
 const LABEL_LENGTH_MAX = 40;
+const PROXY_HEADER = /^(forwarded|x-forwarded-.+|x-real-ip|via)$/;
 
 /**
  * `app` may be what `createApp` returns: the first request then opens it.
@@ -133,13 +134,14 @@ function localRights(_request: Request, own: unknown): "all" | Response {
  * forward it from elsewhere.
  */
 function isLocal(message: ReturnType<typeof innerMessage>): boolean {
-  const { socket, headers } = message;
+  const { socket, headers, httpVersion } = message;
   const { remoteAddress = "" } = socket;
   const host = hostNamed(message)?.replace(/:\d+$/, "") ?? "";
   return (
     /^(::ffff:)?127\.|^::1$/.test(remoteAddress) &&
     ["localhost", "127.0.0.1", "[::1]"].includes(host) &&
-    headers["x-forwarded-for"] === undefined &&
-    headers.forwarded === undefined
+    !Object.keys(headers).some((name) => PROXY_HEADER.test(name)) &&
+    // A bare `proxy_pass` of nginx adds no header and sends a local `Host`, but uses HTTP/1.0.
+    httpVersion !== "1.0"
   );
 }

@@ -1,6 +1,6 @@
 /** What the server answers, to whom, and what it refuses. */
-import { connect } from "node:net";
-import { text } from "node:stream/consumers";
+import { connect, connect } from "node:net";
+import { text, text } from "node:stream/consumers";
 import { expect, test } from "vitest";
 import {
   createClient,
@@ -329,6 +329,17 @@ test("dashboard: no other site can change anything, and nobody else is let in un
     403,
     { code: "FORBIDDEN", message: expect.stringContaining("only requests from this machine") },
   ]);
+});
+
+test("dashboard: other signs of a proxy are not local either", async () => {
+  await using served = await serveDashboard();
+  const overview = new URL(`${served.url}api/overview`);
+  for (const name of ["forwarded", "x-forwarded-proto", "x-real-ip", "via"]) {
+    expect((await fetch(overview, { headers: { [name]: "proxy" } })).status, name).toBe(403);
+  }
+  const socket = connect(Number(overview.port), overview.hostname);
+  socket.write(`GET ${overview.pathname} HTTP/1.0\r\nHost: ${overview.host}\r\n\r\n`);
+  expect(await text(socket)).toMatch(/^HTTP\/1.1 403/);
 });
 
 test("dashboard: payloads are hidden from who may not see them, and cut when they are large", async () => {
