@@ -47,6 +47,25 @@ test("--tag: every command with a filter keeps to it, and refuses an empty or se
   expect((await watch.ended).stdout).not.toContain("other");
 });
 
+test("an empty variable in a filter changes nothing, and a removal spares waiting tasks", async () => {
+  await using sandbox = await makeSandbox();
+  await sandbox.within(async ({ tasks }) => {
+    await tasks.enqueue("job", 1, { id: "waits" });
+    await tasks.enqueue("job", 1, { id: "later", in: "30d" });
+    await (await tasks.enqueue("job", 1, { id: "ended" })).cancel();
+  });
+  for (const command of ["cancel", "retry", "remove", "edit --in 1h"]) {
+    const queue = command.startsWith("edit") ? "--from-queue" : "--queue";
+    for (const flag of ["--prefix", "--name", queue]) {
+      const run = await sandbox.etask("tasks", ...command.split(" "), "--since", "1h", flag, "");
+      expect(run, `${command} ${flag}`).toMatchObject({ code: 2, stdout: "" });
+    }
+  }
+  expect((await sandbox.etask("tasks", "remove", "--until", "0s")).stdout).toBe("ended");
+  const waiting = await sandbox.etask("tasks", "remove", "--state", "pending", "scheduled");
+  expect(waiting.stdout).toBe("later\nwaits");
+});
+
 test("--roots: leaves out the steps of workflows", async () => {
   await using sandbox = await makeSandbox();
   const step = defineTask({ name: "step", run: () => {} });

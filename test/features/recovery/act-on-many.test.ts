@@ -174,7 +174,7 @@ test("many: what came from a host whose clock is ahead fits, and what comes late
   expect((await app.tasks.cancelMany(input, late)).ids).toEqual(ids);
   await expect.poll(async () => (await app.tasks.get("z-late"))?.state).toBe("pending");
   expect((await app.tasks.retryMany({ state: "cancelled" })).ids).toEqual(ids);
-  expect((await app.tasks.removeMany({ prefix: "" }, { dryRun: true })).done).toBe(7);
+  expect((await app.tasks.removeMany({ state: "pending" }, { dryRun: true })).done).toBe(7);
 });
 
 test("many: a removal takes only ended tasks, unless it names other states", async () => {

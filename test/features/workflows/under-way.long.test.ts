@@ -6,6 +6,7 @@ import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { taskKey } from "../../../src/task/keys/keyspace.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { TASK_STATES } from "../../../src/task/records/state.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const done = defineSignal<string>("done");
@@ -142,7 +143,7 @@ test("under way: bulk acts choose steps too, and say what is not allowed for the
   await using s = await setup();
   const handle = await s.order.delay("shoes", { id: "o" });
   await asleep(s);
-  const removed = await s.app.tasks.removeMany({ prefix: "o/" });
+  const removed = await s.app.tasks.removeMany({ prefix: "o/", state: TASK_STATES });
   expect(removed).toMatchObject({ done: 0, skipped: 2 });
   await expect(s.app.tasks.retry("o/pack")).rejects.toMatchObject({ code: "TASK_HAS_PARENT" });
   await s.app.tasks.cancelMany({ prefix: "o/" });
