@@ -67,7 +67,7 @@ export class Callbacks {
     options.signal?.throwIfAborted();
     const given = { ...address, token, value: copy, sequence: nextSequence() };
     const epoch = store.epochs?.current;
-    const sent = await sendToCallback(writer, clock, given);
+    const sent = await sendToCallback(writer, clock, given, this.#services.plainGuard);
 
     const late = () =>
       `The workflow has not checked the value within ${ms} ms. The value stays stored, and counts ` +

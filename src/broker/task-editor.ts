@@ -7,6 +7,7 @@
  * "request" that is carried out after the commit. A later direct call must not overtake that, so
  * direct calls go through `#order`, which first carries out the requests for the same task.
  */
+
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import type { IdSource } from "../base/time/ids.ts";
@@ -39,6 +40,7 @@ import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { editionOf, generationOf, hasSteps, mayHaveCalls } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
+import type { PlainGuard } from "./definitions/plain-guard.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { holdingPermits } from "./limits/held-permits.ts";
 import { cancelTask, resolveCancel } from "./moves/cancel.ts";
@@ -46,7 +48,7 @@ import { isOtherInput } from "./moves/change-spec.ts";
 import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from "./moves/edit.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
 import { releaseSuccessorOfRemoved } from "./moves/release-successor.ts";
-import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
+import { keyOfSent, type SentSignal, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
 import { removeRequests } from "./requests/remove-requests.ts";
 import type { RequestOrder } from "./requests/request-order.ts";
@@ -64,6 +66,7 @@ export class TaskEditor implements TaskControl {
   readonly #nextSequence: IdSource;
   readonly #order: RequestOrder;
   readonly #layout: LayoutMonitor | undefined;
+  readonly #plainGuard: PlainGuard | undefined;
 
   /** Validates new inputs with the schemas of the tasks in `registry`. */
   constructor(
@@ -74,7 +77,9 @@ export class TaskEditor implements TaskControl {
     registry: Registry,
     order: RequestOrder,
     layout: LayoutMonitor | undefined,
+    plainGuard: PlainGuard | undefined,
   ) {
+    this.#plainGuard = plainGuard;
     this.#layout = layout;
     this.#order = order;
     this.#store = store;
@@ -94,6 +99,7 @@ export class TaskEditor implements TaskControl {
       this.#registry,
       this.#order,
       this.#layout,
+      this.#plainGuard,
     );
   }
 
@@ -154,10 +160,10 @@ export class TaskEditor implements TaskControl {
     if (inbox?.requests) {
       const request = { op: "signal", id: requireId(id), at: clock.now(), options: rest } as const;
       const whole = { ...request, signal: sent.name, value: sent.value };
-      return (await requestChange(inbox, tx, whole)).revision;
+      return (await requestChange(inbox, tx, whole, this.#plainGuard)).revision;
     }
     return this.#order.change(this.#store, id, (store, actualId) =>
-      sendSignal(store, clock, this.#nextSequence, actualId, sent),
+      this.#send(store, actualId, sent),
     );
   }
 
@@ -168,9 +174,14 @@ export class TaskEditor implements TaskControl {
     const once = { ...options, id: options.id ?? this.#nextSequence() };
     const sent = { ...signalOf(signal, value, once, this.#payloadBytesMax), asks: true as const };
     return this.#order.change(this.#store, id, async (store, actualId) => {
-      const at = await sendSignal(store, this.#runtime.clock, this.#nextSequence, actualId, sent);
+      const at = await this.#send(store, actualId, sent);
       return { key: keyOfSent(actualId, sent), at };
     });
+  }
+
+  #send(store: Store, id: string, signal: SentSignal): Promise<Revision> {
+    const options = { plainGuard: this.#plainGuard };
+    return sendSignal(store, this.#runtime.clock, this.#nextSequence, id, signal, options);
   }
 
   /** Retries a task. With `dryRun`, only returns the plan of what would run again. */
@@ -261,6 +272,7 @@ export class TaskEditor implements TaskControl {
     if (!edit.input) return edit;
     const definition = this.#registry.find(spec.name);
     const input = await resolveNewInput(this.#store, spec, definition, edit.input.value, method);
+    await this.#plainGuard?.checkChange(spec, `give task ${spec.id} a new input`);
     return { ...edit, input };
   }
 }

@@ -28,9 +28,9 @@ export interface Extras {
   readonly writes: readonly Write[];
   /**
    * Called with the outcome of the commit. Returning `"drop"` sends the commit again without these
-   * extras. Throwing ends the operation with that error.
+   * extras; a promise delays that. Throwing or rejecting ends the operation with that error.
    */
-  settle(outcome: ExtrasOutcome): "drop" | undefined;
+  settle(outcome: ExtrasOutcome): "drop" | Promise<"drop"> | undefined;
 }
 
 /** The extras for the part in which an operation takes effect on the task `id`. */
@@ -72,6 +72,8 @@ async function commitExtended(
   const ownReads = (index: number) => parts[index]?.otherwise?.length ?? 0;
   const applied = results.some((result) => result.applied);
   const found = results[0]?.reads.slice(ownReads(0)) ?? [];
-  if (settle({ applied, found, didFit }) === "drop") return commitWith(store, parts, more);
+  const verdict = settle({ applied, found, didFit });
+  if (verdict instanceof Promise) await verdict;
+  if (verdict) return commitWith(store, parts, more);
   return results.map((result, at) => ({ ...result, reads: result.reads.slice(0, ownReads(at)) }));
 }

@@ -18,6 +18,7 @@ import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { UnrecordedTags } from "./unrecorded-tags.ts";
 
 const PAGE_SIZE = 96;
 const NO_VALUE = new Uint8Array();
@@ -34,12 +35,14 @@ export interface TaggedRequest {
   readonly isChange: boolean;
   /** Whether a workflow's undo has enqueued the request's task. An erasure lets such a task run. */
   readonly byUndo: boolean;
+  /** Set if this app cannot tell whether the request belongs to the tag. */
+  readonly isUnknown?: boolean;
 }
 
 /**
  * Lists the stored requests that belong to the tag, in order. There are three ways to belong:
  *
- * - The request came with the tag.
+ * - The request came with the tag, or the definition of its task gives it the tag.
  * - It is a signal or a cancel, and its task has the tag.
  * - It is a signal or a cancel without tags, its task does not exist yet, and the first request
  *   that would create the task belongs to the tag.
@@ -47,6 +50,7 @@ export interface TaggedRequest {
 export async function requestsWithTag(
   store: Store,
   tag: string,
+  unrecorded: UnrecordedTags,
   signal: AbortSignal | undefined,
 ): Promise<TaggedRequest[]> {
   const found: TaggedRequest[] = [];
@@ -55,13 +59,15 @@ export async function requestsWithTag(
   const readRequest = async (entry: Entry, store: Store) => {
     const record = uncheckedRequestIn(entry.value);
     const isChange = record.op === "signal" || record.op === "cancel";
-    const tags = tagsOfRequest(record);
     if (!isId(record.id)) return [];
+    const belonging = isChange ? "unrelated" : await unrecorded.ofRequest(record);
+    const tags = belonging === "belongs" ? [tag] : tagsOfRequest(record);
     const needsTask = isChange || tags?.includes(tag);
     // With an option such as `unique`, an id may have joined a task that has another id.
     const id = needsTask ? await joinedId(store, record.id) : record.id;
     const task = needsTask ? await readOutline(store, id) : undefined;
-    return [{ entry, id, task, isChange, tags, byUndo: record.task?.byUndo === true }];
+    const byUndo = record.task?.byUndo === true;
+    return [{ entry, id, task, isChange, tags, byUndo, isUnknown: belonging === "unknown" }];
   };
   for await (const page of pagesOf(new PageReader(store), REQUESTS_RANGE, { limit: PAGE_SIZE })) {
     signal?.throwIfAborted();
@@ -72,7 +78,7 @@ export async function requestsWithTag(
       const belongs = Boolean(tags?.includes(tag) || hasTag(task, tag) || creator?.belongs);
       const { byUndo } = creator ?? request;
       if (!isChange && !creators.has(id)) creators.set(id, { belongs, byUndo });
-      if (belongs) found.push(trimmed({ ...request, byUndo }, tag));
+      if (belongs || request.isUnknown) found.push(trimmed({ ...request, byUndo }, tag));
     }
   }
   return found;

@@ -72,7 +72,7 @@ export async function whyNotRemovable(
  * last, so that an interrupted erasure can be repeated and still finds what is left. Records that a
  * manual retry of the task would need are deleted in the same commit as the task.
  *
- * Returns the removed tasks that have tags, each with the revision of the removal, so that the
+ * Returns the task and its steps that have tags, each with the revision of the removal, so that the
  * caller can clean up the tag index. Returns none if the task was not removed. Tasks that may have
  * run transactional steps are added to `treesToBlank`, for the caller to blank those results.
  */
@@ -89,7 +89,7 @@ export async function eraseTask(
   const idsToBlank: string[] = [];
   for await (const task of treeOf(store, root)) {
     const { id, spec } = task;
-    if (ownTags(spec).length > 0) taggedIds.push(id);
+    if (task === root || ownTags(spec).length > 0) taggedIds.push(id);
     if (mayHaveCommitted(task)) idsToBlank.push(id);
     for (const { agent } of calls.get(id) ?? []) {
       writesWithRoot.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));

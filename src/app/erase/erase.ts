@@ -6,12 +6,13 @@
  *    that etask has not carried out yet.
  * 3. Make a pass through the tag's index, page by page. It cancels the tasks that have not ended,
  *    and removes the others with their index entries, so the next pass reads only what is left.
- *    Passes repeat until nothing is left to wait for, or the timeout is reached.
+ *    Passes repeat until nothing is left to wait for, or the timeout is reached. They also take the
+ *    tasks that were stored without the tag of their definition (`unrecorded-tags.ts`).
  * 4. Survey what still has the tag, without changing any task. So `complete` in the report is what
  *    the store shows, not what the call believes it has done.
  *
  * The call stores no progress, and each change applies only if the task is still as it was read. So
- * it can be interrupted, repeated, and run twice at once. It needs no payload, and so no codec.
+ * it can be interrupted, repeated, and run twice at once. It needs a codec only to compute tags.
  */
 
 import { Breather } from "../../base/async/breather.ts";
@@ -61,6 +62,7 @@ import {
   runningWorkflowAdvice,
 } from "./report.ts";
 import { blankStepResults, type ErasedTree } from "./step-results.ts";
+import { type KnownTasks, UnrecordedTags } from "./unrecorded-tags.ts";
 
 /**
  * The number of tasks that are changed at once. They share commits, which must stay small enough
@@ -79,16 +81,17 @@ const CANCEL = { reason: "Its tag is being erased" };
 /** See `App.erase`. */
 export async function erase(
   store: Store,
-  { clock, beat }: { readonly clock: Clock; readonly beat: BeatOptions | undefined },
+  app: KnownTasks & { readonly beat: BeatOptions | undefined },
   options: EraseOptions,
 ): Promise<EraseReport> {
+  const { clock, beat } = app;
   requireKnownKeys("erase", options, ["tag", "timeout", "dryRun", "signal"]);
   const tag = requireTag(options.tag);
   const timeoutMs = durationMs("timeout", options.timeout ?? "1m", 0, 86_400_000);
   const dryRun = requireBoolean("dryRun", options.dryRun ?? false);
   // Refuses to go on if a renamed PostgreSQL schema has taken the store's place.
   await store.upkeep?.requireOwnName?.();
-  const erasure = new Erasure(store, clock, { ...options, tag, dryRun });
+  const erasure = new Erasure(store, app, { ...options, tag, dryRun });
   // `markErasure` keeps the task feed from replaying the erased tasks out of the store's history.
   const report = await erasure
     .run(callingTask(), timeoutMs)
@@ -104,6 +107,9 @@ class Erasure {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #options: EraseOptions;
+  readonly #unrecorded: UnrecordedTags;
+  /** The ids of the tag's tasks that its index did not have at the last search. */
+  #unindexedIds: string[] = [];
   readonly #report = { removed: 0, removedSchedules: 0, left: [] as LeftItem[], leftCount: 0 };
   /** Removed workflows whose transactional steps may still have results in a user's database. */
   readonly #treesToBlank: ErasedTree[] = [];
@@ -116,9 +122,10 @@ class Erasure {
   /** If a handler has called `erase`: its top-level task, which must not cancel itself. */
   #caller: string | undefined;
 
-  constructor(store: Store, clock: Clock, options: EraseOptions) {
+  constructor(store: Store, app: KnownTasks, options: EraseOptions) {
     this.#store = store;
-    this.#clock = clock;
+    this.#clock = app.clock;
+    this.#unrecorded = new UnrecordedTags(store, app, options.tag);
     this.#options = options;
   }
 
@@ -133,6 +140,7 @@ class Erasure {
     if (!dryRun) await this.#removeSchedules();
     if (!dryRun) await this.#removeRequests();
     this.#startRevision = await currentRevision(this.#store);
+    if (!dryRun) await this.#searchUnindexed();
     if (!dryRun) await this.#repeatPasses(timeoutMs);
     await this.#survey();
     const { leftCount, removed, removedSchedules } = this.#report;
@@ -142,6 +150,15 @@ class Erasure {
     // has an identity, which `ctx.transaction` puts into its rows.
     const hasSql = dryRun ? removed > 0 && (await this.#store.get(IDENTITY_KEY)) : sql.length > 0;
     return { complete: remaining === 0, ...this.#report, ...(hasSql && { sql }) };
+  }
+
+  /** Finds the tag's tasks that its index lacks. `onUnknown` gets those that may be such tasks. */
+  async #searchUnindexed(onUnknown?: (id: string) => void): Promise<void> {
+    this.#unindexedIds = [];
+    for await (const [id, belonging] of this.#unrecorded.search(this.#options.signal)) {
+      if (belonging === "belongs") this.#unindexedIds.push(id);
+      else onUnknown?.(id);
+    }
   }
 
   /** Makes passes until no other is needed. The timeout counts from the end of the first one. */
@@ -175,10 +192,14 @@ class Erasure {
     }
   }
 
-  async *#schedules(): AsyncGenerator<StoredSchedule, void> {
-    const { tag } = this.#options;
+  /** The tag's schedules. `onUnknown` gets the names of those that may belong to it. */
+  async *#schedules(onUnknown?: (name: string) => void): AsyncGenerator<StoredSchedule, void> {
     for await (const { entries } of pagesOf(new PageReader(this.#store), SCHEDULES_RANGE)) {
-      yield* schedulesIn(entries).filter(({ record }) => record.definition.tags?.includes(tag));
+      for (const schedule of schedulesIn(entries)) {
+        const belonging = await this.#unrecorded.ofSchedule(schedule.record.definition);
+        if (belonging === "belongs") yield schedule;
+        else if (belonging === "unknown") onUnknown?.(schedule.name);
+      }
     }
   }
 
@@ -188,8 +209,8 @@ class Erasure {
    */
   async #removeRequests(): Promise<void> {
     const { requests, revision } = await this.#requests();
-    const isExempt = ({ task, byUndo }: TaggedRequest) =>
-      byUndo || (task !== undefined && this.#whyExempt(task) !== undefined);
+    const isExempt = ({ task, byUndo, isUnknown }: TaggedRequest) =>
+      isUnknown || byUndo || (task !== undefined && this.#whyExempt(task) !== undefined);
     const wanted = requests.filter(
       (request) => request.entry.createRevision <= revision && !isExempt(request),
     );
@@ -217,7 +238,7 @@ class Erasure {
     if (!store.inbox) return { requests: [], revision: 0 };
     await store.inbox.requests?.takeIn();
     const revision = await currentRevision(store);
-    const waiting = await requestsWithTag(store, tag, signal);
+    const waiting = await requestsWithTag(store, tag, this.#unrecorded, signal);
     return { requests: [...waiting, ...(await refusedWithTag(store, tag))], revision };
   }
 
@@ -288,12 +309,17 @@ class Erasure {
       const found = await findingsIn(this.#store, entries, ({ tags }) => tags?.includes(tag));
       for (const { id, task } of found) if (!task) this.#reportLeft("task", id, "finding");
     }
-    for await (const schedule of this.#schedules()) {
+    const onUnknownSchedule = (name: string) => this.#reportLeft("schedule", name, "tags-unknown");
+    for await (const schedule of this.#schedules(onUnknownSchedule)) {
       if (await isDeclared(this.#store, schedule))
         this.#reportLeft("schedule", schedule.name, "declared");
       else if (dryRun) this.#report.removedSchedules += 1;
       else this.#reportLeft("schedule", schedule.name, "new-arrival");
     }
+    await this.#searchUnindexed((id) => {
+      requested.delete(id);
+      this.#reportLeft("task", id, "tags-unknown");
+    });
     for (const pages of [this.#topLevelPages(), this.#pages(stepTagPrefix)]) {
       for await (const { tasks, unreadable } of pages) {
         for (const id of unreadable) this.#reportLeft("task", id, "unreadable");
@@ -308,8 +334,9 @@ class Erasure {
         }
       }
     }
-    for (const { id, byUndo } of requested.values()) {
-      if (dryRun && !byUndo) this.#report.removed += 1;
+    for (const { id, byUndo, isUnknown } of requested.values()) {
+      if (isUnknown) this.#reportLeft("task", id, "tags-unknown");
+      else if (dryRun && !byUndo) this.#report.removed += 1;
       else this.#reportLeft("task", id, byUndo ? "enqueued-by-undo" : "new-arrival");
     }
   }
@@ -357,8 +384,22 @@ class Erasure {
    * is indexed under `UNINDEXED` instead, so that index is read too.
    */
   async *#topLevelPages() {
+    // These come first, so that a task is not missed if a worker gives it the tag meanwhile.
+    yield* this.#unindexedPages();
     yield* this.#pages(tagPrefix);
     yield* this.#pages(() => tagPrefix(UNINDEXED));
+  }
+
+  /** Yields the tasks of the last search that still belong to the tag, and still lack it. */
+  async *#unindexedPages() {
+    const taskOf = async (id: string, store: Store) => {
+      const task = await readTask(store, id);
+      return task && (await this.#unrecorded.ofTask(task)) === "belongs" ? [task] : [];
+    };
+    for await (const found of readInBatches(this.#store, this.#unindexedIds, taskOf, PAGE_SIZE)) {
+      this.#options.signal?.throwIfAborted();
+      yield { tasks: found.flat(), unreadable: [] };
+    }
   }
 
   /**

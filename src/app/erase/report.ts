@@ -29,9 +29,10 @@ export type LeftReason =
   | "new-arrival"
   | "declared"
   | "other-workflow"
+  | "tags-unknown"
   | "unreadable";
 
-/** A task or schedule that still has the tag. A waiting request counts as its task. */
+/** A task or schedule that still has the tag, or may have it. A waiting request counts as its task. */
 export interface LeftItem {
   readonly kind: "task" | "schedule";
   /** The id of the task, or the name of the schedule. */
@@ -105,6 +106,11 @@ const ADVICE: Readonly<Record<LeftReason, (id: string) => LeftAdvice>> = {
   declared: () => ["An app declares it, and would create it again. Remove it from the code."],
   "other-workflow": () => [
     "It is a step of a workflow without the tag. Wait until that has ended.",
+  ],
+  "tags-unknown": () => [
+    "It was stored without the tags of its definition, and this app cannot compute them. Erase " +
+      "again from an app with that definition and its codec; give the command --app FILE. If no " +
+      "app can, check its input, and remove it.",
   ],
   unreadable: () => ["It is damaged, or was written by a newer etask. Run:", "etask doctor"],
 };

@@ -213,7 +213,7 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"remote">, Field>> = {
   throttle: field("json", "{ key, per }: at most one task per period"),
   debounce: field("json", "{ key, wait, maxWait, payload }: one task after the last call"),
   limit: field("json", "replaces the limits of the definition; false means none"),
-  allowPlain: field("boolean", "do not warn that the input is stored without the workers' codec"),
+  allowPlain: field("boolean", "store the input in plain text, although the workers encrypt"),
 };
 
 /** The options of a task that is enqueued once, or by a schedule. */

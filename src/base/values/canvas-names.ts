@@ -33,3 +33,17 @@ export function canRun(kinds: readonly string[], name: string): boolean {
   const kind = kindOf(name);
   return kind === undefined || kinds.includes(kind);
 }
+
+/** The kinds of tasks that get this stored input: for a canvas, those of all its parts. */
+export function kindsIn(name: string, input: unknown): string[] {
+  const kind = kindOf(name);
+  return kind === undefined ? kindsOfPlan(Object(input).plan) : [kind];
+}
+
+/** Walks a `Plan` of `canvas/plan.ts`. */
+function kindsOfPlan(plan: unknown): string[] {
+  if (plan === undefined) return [];
+  const { task, chain, group, each } = Object(plan);
+  if (typeof task === "string") return [task];
+  return Object.values(chain ?? group ?? [each]).flatMap(kindsOfPlan);
+}

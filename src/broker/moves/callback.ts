@@ -11,6 +11,7 @@
  * A token names the workflow, and the waiting step by the key that follows from its name
  * (`declaredKey`). The step gets another key (`waitKey`) if a retry makes it run again.
  */
+
 import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../base/time/clock.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
@@ -34,6 +35,7 @@ import {
 import { currentKey, extractForgotten } from "../../task/steps/forgotten-steps.ts";
 import { decodeStep, racesIn, readRaces } from "../../task/steps/step-record.ts";
 import { hasClosed } from "../../task/steps/undo.ts";
+import type { PlainGuard } from "../definitions/plain-guard.ts";
 import { keyOfSent, signalWrites } from "./signal.ts";
 
 /** Most values for one callback that may wait for the worker to read them. */
@@ -70,6 +72,7 @@ export async function sendToCallback(
   store: Store,
   clock: Clock,
   { id, own: declaredKey, token, value, sequence }: CallbackValue,
+  plainGuard?: PlainGuard,
 ): Promise<SentValue> {
   // `changeTask` commits what `decide` returns, and calls it again if the task has changed.
   let lastTry: SendTry | undefined;
@@ -82,6 +85,7 @@ export async function sendToCallback(
     }
     const waitKey = currentKey(task.spec, declaredKey);
     await requireToken(store, task, waitKey, token);
+    if (value !== undefined) await plainGuard?.checkChange(task.spec, "complete its callback");
     const at = clock.now();
     const reason = await whyClosed(store, task, waitKey, at);
     if (reason) throw new CallbackClosedError(reason);

@@ -51,6 +51,7 @@ import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { deleteDiscarded } from "../../task/steps/discarded-signals.ts";
 import { refuseForgottenAsks } from "../../task/steps/open-asks.ts";
 import { requireSignalName } from "../../task/steps/step-names.ts";
+import type { PlainGuard } from "../definitions/plain-guard.ts";
 import { whoAndWhy } from "./cancel.ts";
 import { notificationWrite, wakeWrites } from "./parent-update.ts";
 
@@ -109,6 +110,11 @@ export function signalOf(
   };
 }
 
+interface SendingOptions {
+  readonly extras?: Extras | undefined;
+  readonly plainGuard?: PlainGuard | undefined;
+}
+
 /**
  * Stores a signal for a task, and wakes the task if it sleeps on it. Returns the revision at which
  * it was stored, which for a repeated id is that of the first time.
@@ -121,7 +127,7 @@ export async function sendSignal(
   nextSequence: IdSource,
   id: string,
   signal: SentSignal,
-  extras?: Extras,
+  { extras, plainGuard }: SendingOptions,
 ): Promise<Revision> {
   const { name, id: signalId } = signal;
   const sequence = nextSequence();
@@ -149,8 +155,10 @@ export async function sendSignal(
         `Task ${id} has already ended (${state.state}), so signal ${name} was not sent.`,
       );
     }
-    // Throws if the task is encoded and this process lacks the codec's key for it.
-    if (signal.value !== undefined) requireKey(task.spec, "send it a value");
+    if (signal.value !== undefined) {
+      requireKey(task.spec, "send it a value");
+      await plainGuard?.checkChange(task.spec, `send task ${id} a value`);
+    }
     const writes = [...signalWrites(task, state, signal, { at, sequence }).writes];
     if (!hasId) writes.push(put(sentRecordKey, WITH_STEPS.encode({ at })));
     const guards = [...taskAsRead(task), keyUnchanged(sentRecordKey, earlier?.modRevision ?? 0)];

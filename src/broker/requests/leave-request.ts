@@ -29,6 +29,7 @@ import { decodeClaim, decodeState } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { TaskState } from "../../task/records/state.ts";
 import { TagMismatchError } from "../../task/tags.ts";
+import type { PlainGuard } from "../definitions/plain-guard.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
 import { readerIn, type TransactionReader } from "../enqueue/enqueue-in-transaction.ts";
 import type { SentSignal } from "../moves/signal.ts";
@@ -59,7 +60,8 @@ export async function requestTasks(
   for (const call of enqueues) await checkClaimOfCaller(reader, call);
   const deposits = enqueues.map(({ request: enqueue, spec, signal }) => {
     const { id, name, tags, createdAt: at } = spec;
-    const { tx: _tx, signal: _signal, caller: _caller, ...task } = withCallId(enqueue, spec);
+    const call = withCallId(enqueue, spec);
+    const { tx: _tx, signal: _signal, caller: _caller, allowPlain: _allowPlain, ...task } = call;
     const sent = signal && { signal: signal.name, value: signal.value, options: { id: signal.id } };
     const op = signal ? "signalOrStart" : "enqueue";
     return requestDeposit({ op, id, at, name, tags, task, ...sent }, limitsOf(store));
@@ -124,6 +126,7 @@ export async function requestChange(
   inbox: StoreInbox,
   tx: unknown,
   record: RequestRecord,
+  plainGuard?: PlainGuard,
 ): Promise<{ readonly revision: Revision; readonly state: TaskState }> {
   const { id, value } = record;
   const found = await inbox.read(tx, [taskKey(id, "spec"), taskKey(id, "state")]);
@@ -135,6 +138,9 @@ export async function requestChange(
   // because another tenant's open transaction may have requested the same id.
   const requested = inbox.pending(REQUEST_PREFIX + id, tx) ?? inbox.pending(REQUEST_PREFIX + id);
   const { name, tags } = task?.spec ?? fieldsIn(requested?.value);
+  if (value !== undefined && typeof name === "string") {
+    await plainGuard?.checkChange({ name }, `send task ${id} a value`, { inbox, tx });
+  }
   // Only PostgreSQL has an inbox, so its size limits apply.
   const deposit = requestDeposit({ ...record, name, tags }, LARGE_LIMITS);
   const revision = await inbox.put(tx, [deposit]);

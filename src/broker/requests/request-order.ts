@@ -19,7 +19,7 @@ import { PassingStore } from "../../store/passing-store.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { InvalidCommitError, StoreBusyError, StoreError } from "../../store/store-errors.ts";
 import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
-import { CODEC_LAYOUT, DecodeFailedError } from "../../task/codec/codec.ts";
+import { DecodeFailedError, mayHaveCodec } from "../../task/codec/codec.ts";
 import { decodePublished } from "../../task/enqueue/published-definition.ts";
 import { DEFINITIONS_RANGE } from "../../task/keys/definition-keys.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
@@ -162,12 +162,9 @@ export async function requireNoCodec(store: Store): Promise<void> {
     store.get(META_KEY),
     readNamed(store, DEFINITIONS_RANGE, decodePublished),
   ]);
-  // `schema` is the store's layout, and a codec needs a higher one than 1. `unused` is set only
-  // while no app has needed more than layout 1.
-  const { schema = 1, unused } = meta ? readMeta(meta) : {};
-  const allowsCodec = schema >= CODEC_LAYOUT.layout;
+  const allowsCodec = meta !== undefined && mayHaveCodec(readMeta(meta));
   const isPlain = definitions.size > 0 && ![...definitions.values()].some(({ codec }) => codec);
-  if (!allowsCodec || isPlain || unused) return;
+  if (!allowsCodec || isPlain) return;
   throw new DecodeFailedError("This process has no codec, so a worker has to carry it out.");
 }
 

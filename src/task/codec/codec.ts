@@ -3,7 +3,7 @@ import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
 import { shown } from "../../base/values/options.ts";
 import type { LayoutNeed } from "../records/meta.ts";
-import type { SpecRecord } from "../records/records.ts";
+import type { MetaRecord, SpecRecord } from "../records/records.ts";
 
 /** The task that a value belongs to. `decode` gets the same as `encode` did. */
 export interface CodecContext {
@@ -29,6 +29,11 @@ export class DecodeFailedError extends EtaskError {
  * pass the encoded value to a handler; compat(data).
  */
 export const CODEC_LAYOUT: LayoutNeed = { feature: "the option codec", layout: 2 };
+
+/** False if no app with a codec has opened the store: it would have removed the flag `unused`. */
+export function mayHaveCodec({ schema, unused }: MetaRecord): boolean {
+  return schema >= CODEC_LAYOUT.layout && !unused;
+}
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a codec, or absent. */
 export function requireCodec(given: unknown): Codec | undefined {

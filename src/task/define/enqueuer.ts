@@ -33,6 +33,8 @@ export interface EnqueueRequest {
   readonly byUndo?: true;
   /** With `unique`: the id of the task whose handler makes the call. It is not stored. */
   readonly caller?: string;
+  /** The call may store its input without the workers' codec. It is not stored. */
+  readonly allowPlain?: true;
   /** The caller's transaction, as it was given. */
   readonly tx?: unknown;
   /** The signal of `signalOrStart`. */

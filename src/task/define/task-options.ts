@@ -110,8 +110,8 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate" | "onFailed"> 
   /** Up to 32 strings, 4 KiB in total, that the handler reads from `ctx.headers`. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * A call by name from a process without the workers' codec may store the input unencoded, and
-   * gets no warning. It changes nothing else. Default false.
+   * A process without a codec may store the input in plain text, although the task's workers
+   * encrypt. Default false: such a call is refused.
    */
   readonly allowPlain?: boolean;
   /**

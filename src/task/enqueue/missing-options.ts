@@ -4,7 +4,8 @@
  *
  * A process that enqueues a task by name does not have its definition. Workers therefore publish
  * some of its options in the store. If the definition has `queue: "mail"` and a call passes no
- * queue, `queue` is missing. The workers' `codec` counts as such an option too.
+ * queue, `queue` is missing. For a call from SQL, the workers' `codec` counts as such an option
+ * too. Any other call without it is refused (`broker/definitions/plain-guard.ts`).
  */
 import { type DelayOptions, optionEffectIn, optionsWhere } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
@@ -35,14 +36,14 @@ export function pickPublished(
   return found.length > 0 ? Object.fromEntries(found) : undefined;
 }
 
-/** The options that at least one of the calls lacks. `encodes`: the caller has a codec. */
+/** The options that at least one of the calls lacks. */
 export function missingOptionsIn(
   calls: readonly StatedOptions[],
   published: PublishedOptions,
-  encodes: boolean,
+  from?: "sql",
 ): MissingOptions | undefined {
   const isPassed = (call: StatedOptions, option: string) => {
-    if (option === "codec") return encodes || call.allowPlain === true;
+    if (option === "codec") return from !== "sql" || call.allowPlain === true;
     // A claim of the call replaces that of the definition, whatever their kinds.
     const alternatives = CLAIM_KINDS.some((kind) => kind === option) ? CLAIM_KINDS : [option];
     return alternatives.some(

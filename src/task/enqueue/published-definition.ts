@@ -106,11 +106,18 @@ export function publishedOnce(store: Store): FindPublished {
 const CACHE_MS = 1_000;
 const NAMES_MAX = 1_000;
 
+interface CachedRead {
+  readonly at: number;
+  readonly read: Promise<MaybePublished>;
+}
+
 /** A cache of published definitions, which reads each at most once a second. */
 export class PublishedDefinitions {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #cache = new Map<string, { at: number; read: Promise<MaybePublished> }>();
+  readonly #cache = new Map<string, CachedRead>();
+  /** Only finished reads, for callers that must not wait for another connection. */
+  readonly #finished = new Map<string, CachedRead>();
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
@@ -120,12 +127,31 @@ export class PublishedDefinitions {
   /** The record of a type. @throws StoreError; the next call then reads again. */
   find(name: string): Promise<MaybePublished> {
     const at = this.#clock.now();
-    const cached = this.#cache.get(name);
-    if (cached && Math.abs(at - cached.at) < CACHE_MS) return cached.read;
-    if (this.#cache.size >= NAMES_MAX) this.#cache.clear();
+    const cached = recall(this.#cache, name, at);
+    if (cached) return cached;
     const read = readPublished(this.#store, name);
     read.catch(() => this.#cache.delete(name));
-    this.#cache.set(name, { at, read });
+    remember(this.#cache, name, { at, read });
     return read;
   }
+
+  /** The same for a caller in a user's transaction, which reads through `transaction`. */
+  async findIn(transaction: Pick<Store, "get">, name: string): Promise<MaybePublished> {
+    const at = this.#clock.now();
+    const cached = recall(this.#finished, name, at);
+    if (cached) return cached;
+    const published = await readPublished(transaction, name);
+    remember(this.#finished, name, { at, read: Promise.resolve(published) });
+    return published;
+  }
+}
+
+function recall(cache: ReadonlyMap<string, CachedRead>, name: string, now: number) {
+  const cached = cache.get(name);
+  return cached && Math.abs(now - cached.at) < CACHE_MS ? cached.read : undefined;
+}
+
+function remember(cache: Map<string, CachedRead>, name: string, read: CachedRead): void {
+  if (cache.size >= NAMES_MAX) cache.clear();
+  cache.set(name, read);
 }

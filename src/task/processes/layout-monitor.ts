@@ -20,6 +20,7 @@ import type { StoreInbox } from "../../store/inbox.ts";
 import { keyUnchanged } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
+import { mayHaveCodec } from "../codec/codec.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import {
   ensureLayout,
@@ -41,6 +42,8 @@ export class LayoutMonitor {
   error: SchemaVersionError | undefined;
   /** The revision of `meta` at the last check; 0 if it was absent. */
   revision: Revision = 0;
+  /** False if no app with a codec had opened the store at the last check. */
+  mayHaveCodec = false;
   readonly #store: Store;
   readonly #runtime: Runtime;
   /** The callbacks of `onNewer`. The key is watched while there are any. */
@@ -55,7 +58,16 @@ export class LayoutMonitor {
 
   /** Whether the last check is too old to rely on. */
   get isStale(): boolean {
-    return this.#runtime.clock.monotonic() - this.#checkedAt >= LAYOUT_VALID_MS;
+    return this.#ageMs >= LAYOUT_VALID_MS;
+  }
+
+  /** Whether a watch reports each change of `meta`. */
+  get isWatched(): boolean {
+    return this.#watching !== undefined;
+  }
+
+  get #ageMs(): number {
+    return this.#runtime.clock.monotonic() - this.#checkedAt;
   }
 
   /**
@@ -71,19 +83,27 @@ export class LayoutMonitor {
     this.update(await this.#store.get(META_KEY));
   }
 
+  /** Reads the layout again, within a user's transaction. */
+  async refreshIn(inbox: StoreInbox, tx: unknown): Promise<void> {
+    const [meta] = await inbox.read(tx, [META_KEY]);
+    // A read in a user's transaction has no revision, so keep the known one. If that is outdated,
+    // the condition from `extras` fails later and corrects it.
+    if (meta) this.update({ value: meta.value, modRevision: this.revision });
+  }
+
   /**
-   * Returns what to add to the commit that creates a task. If the last check is stale, that is a
-   * condition that `meta` is unchanged, so that the enqueue needs no additional read.
+   * Returns what to add to the commit that creates a task. If the last check is `validMs` old, that
+   * is a condition that `meta` is unchanged, so that the enqueue needs no additional read.
    *
    * `settle` is then called with the commit's outcome. If `meta` has changed but the layout is
    * still usable, it returns `"drop"`, which sends the commit again without the condition.
    *
    * @throws SchemaVersionError (`SCHEMA_VERSION`) once the layout is newer; so does the commit.
    */
-  extras(): Extras | undefined {
+  extras(validMs: number = LAYOUT_VALID_MS): Extras | undefined {
     const { error, revision } = this;
     if (error) throw error;
-    if (!this.isStale) return undefined;
+    if (this.#ageMs < validMs) return undefined;
     const settle: Extras["settle"] = ({ applied, found: [meta] }) => {
       if (applied || (meta?.modRevision ?? 0) === revision) return void this.confirm();
       this.update(meta);
@@ -110,10 +130,7 @@ export class LayoutMonitor {
       read: (tx, keys) => inbox.read(tx, keys),
       pending: (key, tx) => inbox.pending(key, tx),
       put: async (tx, deposits) => {
-        const [meta] = this.isStale ? await inbox.read(tx, [META_KEY]) : [];
-        // A read in a user's transaction has no revision, so keep the known one. If that is
-        // outdated, the condition from `extras` fails later and corrects it.
-        if (meta) this.update({ value: meta.value, modRevision: this.revision });
+        if (this.isStale) await this.refreshIn(inbox, tx);
         if (this.error) throw this.error;
         return inbox.put(tx, deposits);
       },
@@ -133,8 +150,11 @@ export class LayoutMonitor {
     if (this.error) return;
     this.revision = entry?.modRevision ?? 0;
     this.confirm();
+    if (!entry) return;
     try {
-      if (entry) noteLayout(this.#store, readMeta(entry));
+      const meta = readMeta(entry);
+      noteLayout(this.#store, meta);
+      this.mayHaveCodec = mayHaveCodec(meta);
     } catch (error) {
       if (error instanceof SchemaVersionError) this.#fail(error);
       else publish("etask:record:malformed", { key: META_KEY, reason: messageOf(error) });

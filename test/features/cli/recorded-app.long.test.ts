@@ -93,16 +93,18 @@ test.each([
   expect((await project.etask(`${command} echo`)).stderr).not.toContain("declares");
 });
 
-test("recorded app: with --store, enqueue says that it stored the input unencoded", async () => {
+test("recorded app: with --store, a plain input needs --allow-plain", async () => {
   await using project = await makeProject({ ...MANIFEST, "src/tasks.js": TASKS });
   await project.etask("enqueue echo --id a");
   project.start("worker");
   await project.etask("tasks wait a");
-  const enqueue = () => project.etask('enqueue echo --input "readable" --store embedded:own');
-  await expect.poll(enqueue).toMatchObject({ code: 0, stderr: expect.stringContaining("codec") });
-  expect(readFileSync(project.path("own/etask.mdb")).includes("readable")).toBe(true);
-  expect((await enqueue()).stderr).toBe(
-    "echo was enqueued without the codec of its definition, so its input is stored unencoded. " +
-      "Next time, pass --app FILE, or --allow-plain if that is intended.",
-  );
+  const enqueue = 'enqueue echo --input "readable" --store embedded:own';
+  const isStoredPlain = () => readFileSync(project.path("own/etask.mdb")).includes("readable");
+  const refused = await project.etask(enqueue);
+  expect(refused.code).toBe(2);
+  expect(refused.stderr).toMatch(/workers of echo encrypt.*--app FILE.*--allow-plain/s);
+  expect(await project.etask(`${enqueue} --app src/tasks.js`)).toMatchObject({ code: 0 });
+  expect(isStoredPlain()).toBe(false);
+  expect(await project.etask(`${enqueue} --allow-plain`)).toMatchObject({ code: 0, stderr: "" });
+  expect(isStoredPlain()).toBe(true);
 });

@@ -12,7 +12,6 @@ const OPTIONS = {
   debounce: { key: () => "k", wait: "5s" },
 } as const;
 const WHOLE = { queue: "exports", priority: 8, debounce: { key: "k", wait: "5s" } } as const;
-const codec = { encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes };
 
 async function startWorker(world: World, options: object = OPTIONS, appOptions = {}) {
   const task = defineTask({ name: "export", run: () => {}, ...options });
@@ -75,18 +74,6 @@ test("lists and schedules by name are checked, too", async () => {
   await (await world.app()).schedules.create("b", { task: "export", every: "1d" });
   await world.app([], { schedules: [defineSchedule({ name: "c", task: "export", every: "1d" })] });
   expect(told.seen.map(({ missing }) => missing)).toEqual(Array(3).fill({ priority: 8 }));
-});
-
-test("a caller without the codec is told, unless it allows a plain input", async () => {
-  await using world = createWorld();
-  using told = noteEvents("etask:task:options-missing");
-  await startWorker(world, {}, { codec });
-  await (await world.app([], { codec })).tasks.enqueue("export", 1);
-  const web = await world.app();
-  await web.tasks.enqueue("export", 1, { allowPlain: true });
-  expect(told.seen).toEqual([]);
-  await web.tasks.enqueue("export", 1);
-  expect(told.seen).toMatchObject([{ missing: { codec: 1 } }]);
 });
 
 test("every answer of an operation has the warning", async () => {

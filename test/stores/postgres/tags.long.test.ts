@@ -22,3 +22,16 @@ test("tags: a transaction never joins the task of another tenant", async () => {
   expect(await app.erase({ tag: "a" })).toMatchObject({ complete: true, removed: 2 });
   expect(await keysWith(app.store, INDEXES)).toHaveLength(2);
 });
+
+test("tags: an erasure finds a waiting request that was made by name", async () => {
+  const store = newStoreIn(server().url);
+  await using service = await createApp({ store, logger: false });
+  await using tx = await begin(store);
+  const job = { tenant: "a", data: "SECRET" };
+  await service.tasks.enqueue("ingest", job, { tx, unique: "k" });
+  await tx.query("COMMIT");
+  expect((await service.erase({ tag: "a" })).left).toMatchObject([{ reason: "tags-unknown" }]);
+  await using app = await createApp({ store, tasks: [defineIngest()], logger: false });
+  expect(await app.erase({ tag: "a" })).toMatchObject({ complete: true, removed: 1 });
+  expect(await keysWith(app.store, /SECRET/)).toEqual([]);
+});

@@ -1,0 +1,89 @@
+/** An erasure covers what was stored without the tags of its definition. */
+import { expect, test } from "vitest";
+import { defineTask, type EraseReport } from "../../../src/index.ts";
+import { createWorld, type World } from "../../support/world.ts";
+import { KEY_A, withKeys } from "../encryption/keys.ts";
+import { defineIngest, keysWith } from "./support.ts";
+
+const tag = "acme";
+const JOB = { tenant: tag, data: "SECRET" };
+const OTHER = { tenant: "other" };
+const LATER = { in: "7d" } as const;
+
+function reasons({ left }: EraseReport) {
+  return Object.fromEntries(left.map(({ id, reason }) => [id, reason]));
+}
+
+/** `app` has the definitions and a worker that takes nothing. `service` has none. */
+async function open(world: World, options = {}) {
+  const plain = defineTask({ name: "plain", run() {} });
+  const app = await world.app([defineIngest(), plain], options);
+  await world.drive(app.createWorker({ queues: ["other"] }).start());
+  return { app, service: await world.app([], options) };
+}
+
+test("erase: tasks and schedules by name go, in every state before a start", async () => {
+  await using world = createWorld();
+  const { app, service } = await open(world);
+  const { tasks, schedules } = service;
+  await tasks.enqueue("ingest", JOB);
+  await tasks.enqueue("ingest", JOB, { ...LATER, tags: ["order:7"] });
+  await tasks.enqueue("ingest", JOB, { tags: [tag] });
+  await (await tasks.enqueue("ingest", JOB)).cancel();
+  await tasks.enqueue("ingest", JOB, { id: "expires", expiresIn: "1s" });
+  await world.until(async () => (await tasks.get("expires"))?.state === "expired");
+  await schedules.create("ours", { task: "ingest", every: "1d", input: JOB });
+  await tasks.enqueue("ingest", OTHER, { id: "theirs" });
+  await schedules.create("theirs", { task: "ingest", every: "1d", input: OTHER });
+  const counts = { removed: 5, removedSchedules: 1, left: [] };
+  const preview = await world.drive(app.erase({ tag, dryRun: true }));
+  expect(preview).toMatchObject({ complete: false, ...counts });
+  expect(await world.drive(app.erase({ tag }))).toMatchObject({ complete: true, ...counts });
+  expect(await keysWith(world.store, /SECRET/)).toEqual([]);
+  expect((await tasks.list()).items).toMatchObject([{ id: "theirs", state: "pending" }]);
+  expect((await schedules.list()).items).toMatchObject([{ name: "theirs" }]);
+});
+
+test("erase: so does a task from before its definition had tags, and a hook", async () => {
+  await using world = createWorld();
+  const onFailed = () => {};
+  const earlier = defineTask({ name: "ingest", run: (_job: object) => {}, onFailed });
+  const old = await world.app([earlier]);
+  await world.drive(old.createWorker({ queues: ["other"] }).start());
+  await earlier.delay(JOB, { expiresIn: "1s" });
+  await world.until(async () => (await old.tasks.list()).items.length === 2);
+  const { app } = await open(world);
+  expect(await world.drive(app.erase({ tag }))).toMatchObject({ complete: true, removed: 2 });
+  expect(await keysWith(world.store, /SECRET/)).toEqual([]);
+});
+
+test("erase: without the definition, it is incomplete unless the type has no tags", async () => {
+  await using world = createWorld();
+  const { service } = await open(world);
+  await service.tasks.enqueue("plain", JOB, { id: "untagged-type" });
+  expect((await world.drive(service.erase({ tag }))).complete).toBe(true);
+  await service.tasks.enqueue("ingest", JOB, { id: "tagged-type" });
+  await service.tasks.enqueue("unserved", JOB, { id: "unknown-type" });
+  await service.schedules.create("daily", { task: "ingest", every: "1d", input: JOB });
+  const report = await world.drive(service.erase({ tag }));
+  expect(report).toMatchObject({ complete: false, removed: 0, removedSchedules: 0 });
+  const reason = "tags-unknown";
+  expect(reasons(report)).toEqual({ "tagged-type": reason, "unknown-type": reason, daily: reason });
+});
+
+test("erase: an encrypted input needs the codec", async () => {
+  await using world = createWorld();
+  const { app, service } = await open(world, withKeys(KEY_A));
+  await service.tasks.enqueue("ingest", JOB, { id: "a" });
+  const keyless = await world.app([defineIngest()]);
+  expect(reasons(await world.drive(keyless.erase({ tag })))).toEqual({ a: "tags-unknown" });
+  expect(await world.drive(app.erase({ tag }))).toMatchObject({ complete: true, removed: 1 });
+});
+
+test("erase: an input whose tags cannot be computed is left to a person", async () => {
+  await using world = createWorld();
+  const { app, service } = await open(world);
+  await service.tasks.enqueue("ingest", { customer: tag }, { id: "wrong-field" });
+  await service.tasks.enqueue("ingest", undefined, { id: "no-input" });
+  expect(reasons(await world.drive(app.erase({ tag })))).toEqual({ "wrong-field": "tags-unknown" });
+});
