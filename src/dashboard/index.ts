@@ -51,9 +51,9 @@ export interface DashboardOptions<Own = OwnRequest> {
   /** The name of this installation, such as "production", shown on every page. */
   readonly label?: string;
   /**
-   * Removes secrets from a task before it leaves the server, and returns the rest. It gets each line
-   * of a log as the message of the task's `error`. Changing a task's input or result hides its log
-   * and its streams.
+   * Removes secrets from a task before it leaves the server, and returns the rest. It gets each
+   * line of a log as the message of the task's `error`. Changing a task's input or result hides its
+   * log and its streams.
    */
   readonly redact?: Redact;
 }

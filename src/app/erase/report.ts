@@ -32,7 +32,7 @@ export type LeftReason =
   | "tags-unknown"
   | "unreadable";
 
-/** A task or schedule that still has the tag, or may have it. A waiting request counts as its task. */
+/** A task or schedule that has the tag, or may have it. A waiting request counts as its task. */
 export interface LeftItem {
   readonly kind: "task" | "schedule";
   /** The id of the task, or the name of the schedule. */

@@ -62,7 +62,7 @@ export class PlainGuard {
     return this.#layout.mayHaveCodec ? this.#requireCalls([call]) : undefined;
   }
 
-  /** The layout check for the commit of a call. It checks the call if a codec has come meanwhile. */
+  /** The layout check for the commit of a call. It checks the call if `meta` has changed. */
   layoutCheck(call: PlainCall): Extras | undefined {
     const extras = this.#layout.extras(this.#layout.mayHaveCodec ? undefined : META_VALID_MS);
     if (!extras) return undefined;

@@ -90,6 +90,8 @@ test("bullmq: a running job refuses updateData and removal, until obliterate is 
   const job = await queue.add("a", 1);
   await active;
   await queue.upsertJobScheduler("s", { every: HOUR });
+  await queue.add("waits", 2);
+  await queue.add("later", 3, { delay: HOUR });
   await expect(job.updateData(2)).rejects.toThrow("job.ctx.step");
   await expect(job.remove()).rejects.toThrow("locked");
   await expect(queue.obliterate()).rejects.toThrow("active jobs");

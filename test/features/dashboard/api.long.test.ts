@@ -1,6 +1,6 @@
 /** What the server answers, to whom, and what it refuses. */
-import { connect, connect } from "node:net";
-import { text, text } from "node:stream/consumers";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { expect, test } from "vitest";
 import {
   createClient,

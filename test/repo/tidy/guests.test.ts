@@ -47,6 +47,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "attempts/error-fields",
     "attempts/log",
     "attempts/progress",
+    "attempts/redacted-log",
     "changes/actions",
     "codec/codec",
     "codec/coder",

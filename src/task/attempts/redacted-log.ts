@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from "node:util";
 import { Breather } from "../../base/async/breather.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { copyJson } from "../../base/values/json.ts";
-import type { LogLine } from "../attempts/log.ts";
-import type { TaskView } from "./view.ts";
+import type { TaskView } from "../read/view.ts";
+import type { LogLine } from "./log.ts";
 
 const HIDDEN = "(hidden)";
 
