@@ -108,3 +108,15 @@ test("recorded app: with --store, a plain input needs --allow-plain", async () =
   expect(await project.etask(`${enqueue} --allow-plain`)).toMatchObject({ code: 0, stderr: "" });
   expect(isStoredPlain()).toBe(true);
 });
+
+test("recorded app: with --store, an erasure is incomplete until it gets --app", async () => {
+  const tasks = `import { defineTask } from "etask";
+    export const remind = defineTask({ name: "remind", run() {}, tags: (tenant) => [tenant] });`;
+  await using project = await makeProject({ ...MANIFEST, "src/tasks.js": tasks });
+  await project.etask('enqueue remind --input "acme" --store embedded:own');
+  const erase = "tasks erase acme --confirm acme --store embedded:own";
+  const advice = expect.stringContaining("--app FILE");
+  expect(await project.etask(erase)).toMatchObject({ code: 1, stdout: advice });
+  const erased = await project.etask(`${erase} --app src/tasks.js`);
+  expect(erased).toMatchObject({ code: 0, stdout: expect.stringContaining("1 task and") });
+});
