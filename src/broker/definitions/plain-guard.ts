@@ -38,6 +38,11 @@ export interface OpenTransaction {
   readonly tx: unknown;
 }
 
+/** What a call adds to the commit that creates its task. */
+interface CallExtras {
+  readonly layoutCheck: () => Extras | undefined;
+}
+
 /** The guard of one app that has no codec. */
 export class PlainGuard {
   readonly #clock: Clock;
@@ -54,7 +59,7 @@ export class PlainGuard {
 
   /**
    * Checks a call by what is known of `meta`; `undefined` if there is nothing to wait for. Its
-   * commit must have the {@link layoutCheck}.
+   * commit must use {@link extrasFor}.
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the workers encrypt.
    */
@@ -62,9 +67,21 @@ export class PlainGuard {
     return this.#layout.mayHaveCodec ? this.#requireCalls([call]) : undefined;
   }
 
-  /** The layout check for the commit of a call. It checks the call if `meta` has changed. */
-  layoutCheck(call: PlainCall): Extras | undefined {
-    const extras = this.#layout.extras(this.#layout.mayHaveCodec ? undefined : META_VALID_MS);
+  /**
+   * Once `meta` may have changed: a layout check that checks the call again if it has. Until then
+   * `undefined`, so that most calls allocate nothing.
+   */
+  extrasFor(call: PlainCall): CallExtras | undefined {
+    const isDue = !this.#layout.mayHaveCodec && this.#layout.isOlderThan(META_VALID_MS);
+    return isDue ? this.#checkingAgain(call) : undefined;
+  }
+
+  #checkingAgain(call: PlainCall): CallExtras {
+    return { layoutCheck: () => this.#layoutCheck(call) };
+  }
+
+  #layoutCheck(call: PlainCall): Extras | undefined {
+    const extras = this.#layout.extras(META_VALID_MS);
     if (!extras) return undefined;
     const settle: Extras["settle"] = (outcome) => {
       const verdict = extras.settle(outcome);
@@ -73,7 +90,7 @@ export class PlainGuard {
     return { ...extras, settle };
   }
 
-  /** Like {@link check}, for calls whose commits need no {@link layoutCheck}. */
+  /** Like {@link check}, for calls whose commits do not use {@link extrasFor}. */
   checkAll(calls: readonly PlainCall[], open?: OpenTransaction): Promise<void> | undefined {
     return this.#ifCodec(open, () => this.#requireCalls(calls, open));
   }

@@ -58,7 +58,7 @@ export class LayoutMonitor {
 
   /** Whether the last check is too old to rely on. */
   get isStale(): boolean {
-    return this.#ageMs >= LAYOUT_VALID_MS;
+    return this.isOlderThan(LAYOUT_VALID_MS);
   }
 
   /** Whether a watch reports each change of `meta`. */
@@ -66,8 +66,9 @@ export class LayoutMonitor {
     return this.#watching !== undefined;
   }
 
-  get #ageMs(): number {
-    return this.#runtime.clock.monotonic() - this.#checkedAt;
+  /** Whether the last check is at least this old. */
+  isOlderThan(ms: number): boolean {
+    return this.#runtime.clock.monotonic() - this.#checkedAt >= ms;
   }
 
   /**
@@ -103,7 +104,7 @@ export class LayoutMonitor {
   extras(validMs: number = LAYOUT_VALID_MS): Extras | undefined {
     const { error, revision } = this;
     if (error) throw error;
-    if (this.#ageMs < validMs) return undefined;
+    if (!this.isOlderThan(validMs)) return undefined;
     const settle: Extras["settle"] = ({ applied, found: [meta] }) => {
       if (applied || (meta?.modRevision ?? 0) === revision) return void this.confirm();
       this.update(meta);
