@@ -38,6 +38,8 @@ export interface Field {
    * refused, because dropping it would select the tasks of others too.
    */
   readonly scope?: true;
+  /** Set if a `scope` field takes the empty text, which selects everybody's tasks on purpose. */
+  readonly mayBeEmpty?: true;
   /** If the value is an object: its fields. */
   readonly fields?: InputFields;
   /** A permission that a caller needs to give this field, besides that of the operation. */
@@ -155,6 +157,15 @@ export const ENDED_FILTER: InputFields = {
   }),
 };
 
+/** A filter as a change of many tasks takes it: `prefix`, `name` and `queue` are scopes too. */
+export function changeFilter(filter: InputFields): InputFields {
+  return {
+    ...filter,
+    ...eachWith(onlyFields(filter, ["name", "queue"]), { scope: true }),
+    ...eachWith(onlyFields(filter, ["prefix"]), { scope: true, mayBeEmpty: true }),
+  };
+}
+
 const WHEN = {
   in: field("duration", "run after this delay; 0 means now"),
   at: field("time", "run at this time, such as 2030-01-31T09:00:00Z"),
@@ -202,7 +213,7 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"remote">, Field>> = {
   throttle: field("json", "{ key, per }: at most one task per period"),
   debounce: field("json", "{ key, wait, maxWait, payload }: one task after the last call"),
   limit: field("json", "replaces the limits of the definition; false means none"),
-  allowPlain: field("boolean", "do not warn that the input is stored without the workers' codec"),
+  allowPlain: field("boolean", "store the input in plain text, although the workers encrypt"),
 };
 
 /** The options of a task that is enqueued once, or by a schedule. */
