@@ -10,6 +10,7 @@
  * ```
  */
 
+import { SCOPE_FIELDS } from "../base/values/scope-fields.ts";
 import type { StreamReader } from "../task/define/stream.ts";
 import type {
   Act,
@@ -300,7 +301,7 @@ function withScopesKept(input: unknown, scopes: readonly string[]): unknown {
   if (typeof input !== "object" || input === null || Array.isArray(input)) return input;
   const kept: Record<string, unknown> = { ...input };
   for (const name of scopes) if (name in kept) kept[name] ??= null;
-  return { ...kept, filter: withScopesKept(kept.filter, ["tag", "prefix", "name", "queue"]) };
+  return { ...kept, filter: withScopesKept(kept.filter, ["tag", ...SCOPE_FIELDS]) };
 }
 
 /** Encodes a query for the address; a list becomes repeated parameters. */

@@ -1,3 +1,4 @@
+import { SCOPE_FIELDS } from "../../src/base/values/scope-fields.ts";
 import type { TaskQuery, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { meant } from "../names.ts";
@@ -45,13 +46,9 @@ function Range() {
  * The filter for actions. Its range stays as it was when the list was read, and it omits the fields
  * that the user has left empty, which an action would refuse.
  */
-function asListed({ prefix, name, queue, ...others }: TaskQuery, listedAt?: string): TaskQuery {
-  const filter = {
-    ...others,
-    ...(prefix && { prefix }),
-    ...(name && { name }),
-    ...(queue && { queue }),
-  };
+function asListed(query: TaskQuery, listedAt?: string): TaskQuery {
+  const filter = { ...query };
+  for (const field of SCOPE_FIELDS) if (!filter[field]) delete filter[field];
   if (typeof secondary.value !== "object" || !listedAt) return filter;
   return { ...filter, ...secondary.value.fixedRange(filter, listedAt) };
 }

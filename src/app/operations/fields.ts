@@ -6,6 +6,7 @@
  */
 
 import type { Right } from "../../base/security/rights.ts";
+import { SCOPE_FIELDS } from "../../base/values/scope-fields.ts";
 import { type OptionFor, optionsFor, optionsWhere } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/entry-records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
@@ -157,11 +158,11 @@ export const ENDED_FILTER: InputFields = {
   }),
 };
 
-/** A filter as a change of many tasks takes it: `prefix`, `name` and `queue` are scopes too. */
+/** A filter as a change of many tasks takes it, with more scopes. */
 export function changeFilter(filter: InputFields): InputFields {
   return {
     ...filter,
-    ...eachWith(onlyFields(filter, ["name", "queue"]), { scope: true }),
+    ...eachWith(onlyFields(filter, SCOPE_FIELDS), { scope: true }),
     ...eachWith(onlyFields(filter, ["prefix"]), { scope: true, mayBeEmpty: true }),
   };
 }

@@ -22,6 +22,7 @@ import type { WaitOptions } from "../../task/define/handle.ts";
 import { warnOfOtherInput } from "../../task/enqueue/call-warnings.ts";
 import { mayRefuseJoin, TaskCancellingError } from "../../task/enqueue/cancelling.ts";
 import { requireNoClash, tagMismatch } from "../../task/enqueue/join-check.ts";
+import { hasGivenId } from "../../task/records/position.ts";
 import { TagMismatchError } from "../../task/tags.ts";
 import {
   EnqueuedTally,
@@ -30,7 +31,7 @@ import {
   enqueuePart,
   receiptOf,
 } from "./enqueue.ts";
-import { type EncodedSpec, hasGivenId } from "./spec.ts";
+import type { EncodedSpec } from "./spec.ts";
 
 /** After these errors, the task has certainly not been stored. */
 const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError, PayloadTooLargeError];

@@ -37,6 +37,7 @@ import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { toEnded } from "../../task/records/next-state.ts";
+import { hasGivenId } from "../../task/records/position.ts";
 import { isNewerRecord } from "../../task/records/record-schema.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { formatOf } from "../../task/records/task-format.ts";
@@ -44,7 +45,7 @@ import { withPublishedHook } from "../moves/hook.ts";
 import { movePart } from "../moves/move.ts";
 import { readRetention } from "../moves/retention.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
-import { type EncodedSpec, hasGivenId, type SpecStamp } from "./spec.ts";
+import type { EncodedSpec, SpecStamp } from "./spec.ts";
 
 /** The fields of the failed task that stands for a deposit which cannot be decoded. */
 const UNREADABLE = { name: "unreadable", queue: DEFAULT_QUEUE, priority: DEFAULT_PRIORITY };

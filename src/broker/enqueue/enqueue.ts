@@ -27,9 +27,9 @@ import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
+import { hasGivenId } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
-import { hasGivenId } from "./spec.ts";
 
 /** The Beat creates the admission key while the store is nearly full. */
 const HAS_SPACE = keyAbsent(ADMISSION_KEY);

@@ -8,6 +8,7 @@
  * first) or *cautions* (work that would be repeated although it may have had its effect). `force`
  * applies as in the operations, and a group cannot be forced.
  */
+
 import { TASK_FILTER } from "../../app/operations/fields.ts";
 import { emptyScope, type OperationInput } from "../../app/operations/operation.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -20,6 +21,7 @@ import {
   requireText,
   shown,
 } from "../../base/values/options.ts";
+import { SCOPE_FIELDS } from "../../base/values/scope-fields.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { planRetry } from "../../broker/retry/plan.ts";
 import { isSkipped, type Skips } from "../../broker/retry/refusal.ts";
@@ -46,8 +48,6 @@ const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
 const SKIP_ALL = { skipWarnings: true, skipCautions: true };
 const FILTERS = ["tab", ...Object.keys(TASK_FILTER)];
-/** Without one of these fields, a filter would select the tasks of others too. */
-const SCOPES = ["prefix", "name", "queue"] as const;
 /** The tabs that can be acted on, with the state of their tasks if they have only one. */
 const STATE_OF_TAB: Readonly<Record<string, TaskState | undefined>> = {
   recent: undefined,
@@ -270,7 +270,7 @@ function selectionOf(filter: TaskQuery, keys: readonly string[]): OperationInput
     );
   }
   const selection = withoutEmptyFields({ ...others, state: ofTab ?? state });
-  const emptied = SCOPES.find((name) => name in others && !(name in selection));
+  const emptied = SCOPE_FIELDS.find((name) => name in others && !(name in selection));
   if (emptied) throw emptyScope(emptied, others[emptied]);
   if (Object.values(selection).some((value) => value !== false)) return selection;
   throw new InvalidOptionsError(

@@ -9,7 +9,7 @@ import type { SpecRecord } from "../records/records.ts";
 
 const EVENT = "etask:task:input-ignored";
 const WARNINGS_MAX = 1_000;
-/** The task names that were warned of, by store. `originOf` unwraps a store, so its wrappers share them. */
+/** The names that were warned of, by store. The wrappers of a store share them (`originOf`). */
 const WARNED = new WeakMap<Store, Map<string, true>>();
 
 /**

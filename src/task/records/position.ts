@@ -20,3 +20,8 @@ export function positionOf(spec: PositionFields, state: StateRecord | undefined)
   };
   return spec.when === "idle" ? { ...position, idle: true } : position;
 }
+
+/** Whether the caller has chosen the task's id. A generated id ends with its sequence. */
+export function hasGivenId({ sequence }: SpecRecord): boolean {
+  return sequence !== undefined;
+}

@@ -56,7 +56,7 @@ test("an empty variable in a filter changes nothing, and a removal spares waitin
   });
   for (const command of ["cancel", "retry", "remove", "edit --in 1h"]) {
     const queue = command.startsWith("edit") ? "--from-queue" : "--queue";
-    for (const flag of ["--prefix", "--name", queue]) {
+    for (const flag of ["--prefix", "--name", "--node", queue]) {
       const run = await sandbox.etask("tasks", ...command.split(" "), "--since", "1h", flag, "");
       expect(run, `${command} ${flag}`).toMatchObject({ code: 2, stdout: "" });
     }

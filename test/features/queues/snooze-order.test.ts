@@ -34,7 +34,7 @@ const snoozesOnce: Handler = (_, { snoozes }) => (snoozes ? "done" : snooze("100
 async function passedBy(run: Handler, options: TaskOptions = {}, isChild = false): Promise<number> {
   await using world = createWorld();
   let ended = 0;
-  const task = defineTask({
+  const task = defineTask<number | undefined, unknown>({
     name: "task",
     ...options,
     run: (n: number | undefined, ctx) =>

@@ -189,20 +189,23 @@ test("many: a removal takes only ended tasks, unless it names other states", asy
   expect(waiting.ids).toEqual(["pending", "scheduled"]);
 });
 
-test.each(["prefix", "name", "queue"])("many: an undefined %s changes nothing", async (field) => {
-  await using world = createWorld();
-  const { tasks } = await world.app();
-  const { revision } = await tasks.enqueue("t", 1);
-  const filter = { name: "t", queue: "default", [field]: undefined };
-  for (const change of [
-    () => tasks.cancelMany(filter),
-    () => tasks.cancelMany(filter, { undo: false }),
-    () => tasks.editMany(filter, { priority: 1 }),
-    () => tasks.removeMany({ ...filter, state: "pending" }),
-    () => tasks.retryMany(filter),
-    () => tasks.retryMany(filter, { acceptCode: true }),
-  ]) {
-    await expect(change()).rejects.toThrow(`${field} is undefined`);
-  }
-  expect((await tasks.list(filter)).items).toMatchObject([{ revision }]);
-});
+test.each(["prefix", "name", "queue", "node", "agent"])(
+  "many: an undefined %s changes nothing",
+  async (field) => {
+    await using world = createWorld();
+    const { tasks } = await world.app();
+    const { revision } = await tasks.enqueue("t", 1);
+    const filter = { name: "t", queue: "default", [field]: undefined };
+    for (const change of [
+      () => tasks.cancelMany(filter),
+      () => tasks.cancelMany(filter, { undo: false }),
+      () => tasks.editMany(filter, { priority: 1 }),
+      () => tasks.removeMany({ ...filter, state: "pending" }),
+      () => tasks.retryMany(filter),
+      () => tasks.retryMany(filter, { acceptCode: true }),
+    ]) {
+      await expect(change()).rejects.toThrow(`${field} is undefined`);
+    }
+    expect((await tasks.list(filter)).items).toMatchObject([{ revision }]);
+  },
+);

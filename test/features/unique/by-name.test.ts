@@ -3,7 +3,9 @@ import { expect, test } from "vitest";
 import { runStatistician } from "../../../src/beat/statistician.ts";
 import { encrypt } from "../../../src/codec/index.ts";
 import { type DelayOptions, defineTask, FinalError, snooze } from "../../../src/index.ts";
+import type { Part } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import type { Store } from "../../../src/store/store.ts";
 import { noteEvents } from "../../support/events.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -31,7 +33,7 @@ async function setUp(definition = {}, appOptions = {}) {
   });
   const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.run(pay, A) });
   let store!: TroubledStore;
-  const decorate = (below) => {
+  const decorate = (below: Store) => {
     store = new TroubledStore(below);
     return store;
   };
@@ -106,15 +108,15 @@ test("by name: 60 calls with 3 keys run 3 times on two workers", async () => {
 test("by name: a key that is taken and freed during the worker's commit is noticed", async () => {
   await using t = await setUp({ retention: "10m" });
   await t.work();
-  const takesKey = ({ writes }) => writes.some(({ key }) => key === "unique/pay/a");
+  const takesKey = ({ writes }: Part) => writes.some(({ key }) => key === "unique/pay/a");
   const held = await t.world.hold(takesKey, () => t.byName());
   const other = await t.world.app([defineTask({ name: "pay", unique: "a", run: () => "first" })]);
   await t.world.drive(other.createWorker().start());
   const first = await t.world.drive(other.tasks.enqueue("pay", A, { queue: "default" }));
   const [result] = await t.ends(first);
   held.release();
-  const [second] = (await t.app.tasks.list()).items.filter(({ id }) => id !== first.id);
-  expect(await t.ends(second)).toEqual([result]);
+  const others = (await t.app.tasks.list()).items.filter(({ id }) => id !== first.id);
+  expect(await t.ends(...others)).toEqual([result]);
 });
 
 test("by name: the result is shared under a codec", async () => {
@@ -134,7 +136,11 @@ test.each([
   ["declines the key", {}, [{ unique: false }, { unique: false }]],
   ["has a key of its own", {}, [{ unique: "x" }, { unique: "y" }]],
   ["gets no key", { unique: () => undefined }, []],
-  ["breaks the key function", { unique: ({ invoice }) => invoice.id }, []],
+  [
+    "breaks the key function",
+    { unique: ({ invoice }: { invoice: { id: string } }) => invoice.id },
+    [],
+  ],
   ["has an id that a fixed key names", { unique: "key" }, []],
 ] as const)("by name: a call that %s runs by itself", async (_, definition, options) => {
   await using t = await setUp(definition);
@@ -211,12 +217,12 @@ test("by name: the runs of a stored schedule do not overlap", async () => {
 });
 
 test("by name: a task that came with its key needs no further commit", async () => {
-  const commitsOf = async (definition) => {
+  const commitsOf = async (definition: object) => {
     await using t = await setUp(definition);
     await t.work();
     const { id } = await t.delay(A, { unique: "a" });
     await t.ends({ id });
-    const isOfTask = ({ writes }) =>
+    const isOfTask = ({ writes }: Part) =>
       writes.some(({ key }) => key.includes(id) || key.startsWith("success/"));
     return t.store.commits.filter((parts) => parts.some(isOfTask)).length;
   };

@@ -22,7 +22,7 @@ test.each([
 });
 
 test("so it is in a call by name, and in a schedule", async () => {
-  await using t = await testApp();
+  await using t = await testApp({ tasks: [] });
   const refusal = /fixed key "userId"/;
   await expect(t.app.tasks.enqueue("mail", INPUT, { unique: "userId" })).rejects.toThrow(refusal);
   const schedule = { task: "mail", input: INPUT, every: "1h", unique: "userId" } as const;
@@ -43,5 +43,5 @@ test("a child task ignores the key, so its workflow goes on", async () => {
   const mail = defineMail({ unique: "userId", run: () => "sent" });
   const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.run(mail, INPUT) });
   await using _app = await testApp({ tasks: [mail, flow] });
-  expect(await (await flow.delay()).result()).toBe("sent");
+  expect(await (await flow.delay(undefined)).result()).toBe("sent");
 });
