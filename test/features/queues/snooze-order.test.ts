@@ -1,6 +1,6 @@
 /** Where a task stands in its queue after a snooze. */
 import { expect, test } from "vitest";
-import { defineTask, snooze, type TaskContext, type TaskOptions } from "../../../src/index.ts";
+import { defineTask, snooze, type TaskContext } from "../../../src/index.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const BACKLOG = 20;
@@ -31,7 +31,7 @@ type Handler = (_: undefined, ctx: TaskContext & { snoozes?: number }) => unknow
 const snoozesOnce: Handler = (_, { snoozes }) => (snoozes ? "done" : snooze("100ms"));
 
 /** How many tasks of a later backlog end before a task that waits once. */
-async function passedBy(run: Handler, options: TaskOptions = {}, isChild = false): Promise<number> {
+async function passedBy(run: Handler, options = {}, isChild = false): Promise<number> {
   await using world = createWorld();
   let ended = 0;
   const task = defineTask<number | undefined, unknown>({
