@@ -6,6 +6,7 @@ import { type DelayOptions, defineTask, FinalError, snooze } from "../../../src/
 import type { Part } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
+import { deleteOldSuccesses } from "../../../src/task/indexes/unique-successes.ts";
 import { noteEvents } from "../../support/events.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -114,7 +115,7 @@ test("by name: a key that is taken and freed during the worker's commit is notic
   await t.world.drive(other.createWorker().start());
   const first = await t.world.drive(other.tasks.enqueue("pay", A, { queue: "default" }));
   const [result] = await t.ends(first);
-  held.release();
+  await held.release();
   const others = (await t.app.tasks.list()).items.filter(({ id }) => id !== first.id);
   expect(await t.ends(...others)).toEqual([result]);
 });
@@ -248,4 +249,20 @@ test("by name: the Beat deletes the entry of a success once its task is gone", a
   expect([await entriesAfter(0.9), await entriesAfter(1), await entriesAfter(23)]).toEqual([
     2, 1, 0,
   ]);
+});
+
+test("by name: the Beat leaves an old entry that a new success has just replaced", async () => {
+  await using t = await setUp();
+  await t.work(1);
+  await t.ends(await t.delay());
+  const { clock, store } = t.world;
+  const deletesEntry = ({ writes }: Part) =>
+    writes.some(({ op, key }) => op === "delete" && key.startsWith("success/"));
+  const sweep = () =>
+    deleteOldSuccesses(store, clock.now() + 7_200_000, new AbortController().signal);
+  const held = await t.world.hold(deletesEntry, sweep);
+  const [first, second] = [await t.delay(), await t.byName(A, { in: "1m" })];
+  await t.ends(first);
+  await held.release();
+  expect(await t.ends(second)).toEqual(["payment 2"]);
 });
