@@ -154,12 +154,12 @@ test.each(Object.entries(DEPLOYS))("the schedules that run after: %s", async (_,
   expect(await running(s)).toEqual(expected);
 });
 
-test("a renamed schedule of a canvas stops", async () => {
+test.each(["shop", "default"])("a renamed canvas stops in the app %s", async (appName) => {
   await using s = await createScheduleWorld();
   const bill = defineTask({ name: "bill", run() {} });
   const start = async (name: string) => {
     const schedules = [defineSchedule({ name, task: chain(bill, bill), every: "1m" })];
-    const app = await s.world.app([bill], { name: "shop", beat: false, schedules });
+    const app = await s.world.app([bill], { name: appName, beat: false, schedules });
     await s.world.drive(app.createWorker().start());
     return app;
   };
