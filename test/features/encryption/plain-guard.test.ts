@@ -105,16 +105,16 @@ test("no codec: other types, decodeOnly, and changes without data stay", async (
   expect((await app.tasks.cancel("waits")).outcome).toBe("cancelled");
 });
 
-test("no codec: a declared schedule is refused, except in a worker's app", async () => {
+test("no codec: a declared schedule is refused, also beside its task's definition", async () => {
   await using world = createWorld();
   await startWorker(world, ENCRYPTS);
   const declaring = (more = {}) => ({
     schedules: [defineSchedule({ name: "bills", task: "charge", every: "1d", input: 1, ...more })],
   });
   await expect(world.app([], declaring())).rejects.toThrow(REFUSAL);
+  await expect(world.app([defineCharge()], declaring())).rejects.toThrow(REFUSAL);
   expect(await keysWith(world.store, /bills/)).toEqual([]);
-  await world.app([], declaring({ allowPlain: true }));
-  await world.app([defineCharge()], declaring());
+  await world.app([defineCharge()], declaring({ allowPlain: true }));
 });
 
 test.each([
