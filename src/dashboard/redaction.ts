@@ -9,6 +9,7 @@ import { copyJson } from "../base/values/json.ts";
 import type { TaskView } from "../index.ts";
 import { withoutPayloads } from "../task/read/without-payloads.ts";
 import type { Visitor } from "./access.ts";
+import { coveringCopies } from "./copied-inputs.ts";
 import { applyCustomRedact } from "./custom-redact.ts";
 import { Forbidden } from "./refusal.ts";
 
@@ -35,7 +36,12 @@ export function redactionFor({ rights, user }: Visitor, custom: Redact | undefin
   const hasCustomRedact = custom !== undefined;
   const maySeePayloads = rights.has("payloads");
   const applyCustom = (task: TaskView) =>
-    custom ? applyCustomRedact(task, (each) => custom(each, user)) : task;
+    custom
+      ? applyCustomRedact(
+          task,
+          coveringCopies((each) => custom(each, user)),
+        )
+      : task;
   // The input is copied, because the function may modify it in place.
   const visibleInput = (task: TaskView) =>
     applyCustom({ ...task, input: copyJson(task.input) }).input;

@@ -8,6 +8,7 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
+import { CANVAS, firstCallsIn } from "../../base/values/canvas-names.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { type RequestRecord, tagsOfRequest } from "../../broker/requests/request-record.ts";
 import type { DefinitionRecord } from "../../schedule/schedule-record.ts";
@@ -113,6 +114,7 @@ export class UnrecordedTags {
   }
 
   async #of({ name, input, isUnchecked }: UntaggedCall): Promise<Belonging> {
+    if (name === CANVAS) return this.#ofCanvas(input);
     const definition = this.#known.registry.find(name);
     if (definition?.tags !== undefined) return this.#byDefinition(definition, input);
     const published = await this.#findPublished(name);
@@ -122,6 +124,22 @@ export class UnrecordedTags {
     this.#workers ??= readWorkers(this.#store);
     const isServed = (await this.#workers).some(({ kinds }) => kinds.includes(name));
     return isServed ? "unrelated" : "unknown";
+  }
+
+  /** A canvas belongs to the tag if all its first parts do. If only some do, a person decides. */
+  async #ofCanvas(stored: unknown): Promise<Belonging> {
+    let decoded: unknown;
+    try {
+      decoded = await this.#known.coder.decode(stored);
+    } catch {
+      return "unknown";
+    }
+    const found = new Set<Belonging>();
+    for (const call of firstCallsIn(decoded)) {
+      found.add(await this.#of({ ...call, isUnchecked: false }));
+    }
+    const [only = "unrelated"] = found;
+    return found.size > 1 ? "unknown" : only;
   }
 
   async #byDefinition(definition: RegisteredTask, stored: unknown): Promise<Belonging> {

@@ -28,6 +28,11 @@ export function kindOf(name: string): string | undefined {
   return name.startsWith(STAND_IN_PREFIX) ? name.slice(STAND_IN_PREFIX.length) : name;
 }
 
+/** Whether the tasks with this name run a canvas, or a stand-in. */
+export function runsCanvas(name: string): boolean {
+  return kindOf(name) !== name;
+}
+
 /** Whether a worker that knows these kinds of tasks can run one of this name. */
 export function canRun(kinds: readonly string[], name: string): boolean {
   const kind = kindOf(name);
@@ -46,4 +51,25 @@ function kindsOfPlan(plan: unknown): string[] {
   const { task, chain, group, each } = Object(plan);
   if (typeof task === "string") return [task];
   return Object.values(chain ?? group ?? [each]).flatMap(kindsOfPlan);
+}
+
+/** A task that a canvas starts with its own input, or with an item of that. */
+export interface FirstCall {
+  readonly name: string;
+  readonly input: unknown;
+}
+
+/** The calls with which a canvas begins, given its stored input. */
+export function firstCallsIn(stored: unknown): Generator<FirstCall, void> {
+  const { plan, input } = Object(stored);
+  return firstCallsOf(plan, input);
+}
+
+function* firstCallsOf(plan: unknown, input: unknown): Generator<FirstCall, void> {
+  const { task, chain = [], group = {}, each } = Object(plan);
+  if (typeof task === "string") yield { name: task, input };
+  for (const part of [...chain.slice(0, 1), ...Object.values(group)]) {
+    yield* firstCallsOf(part, input);
+  }
+  if (each && Array.isArray(input)) for (const item of input) yield* firstCallsOf(each, item);
 }

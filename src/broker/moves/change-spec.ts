@@ -15,7 +15,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { kindOf } from "../../base/values/canvas-names.ts";
+import { runsCanvas } from "../../base/values/canvas-names.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasBegun, hasSteps, roundOf } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
@@ -145,11 +145,6 @@ export function replaceInput(spec: SpecRecord, input: unknown): SpecRecord {
 export function withoutInheritedPermits(spec: SpecRecord): SpecRecord {
   const { inherited, ...own } = spec;
   return inherited ? { ...own, limits: inherited } : spec;
-}
-
-/** Whether the tasks with this name run a canvas: a composition of tasks, such as a chain. */
-export function runsCanvas(name: string): boolean {
-  return kindOf(name) !== name;
 }
 
 /** The stored input of a canvas. The plan describes the composition. */

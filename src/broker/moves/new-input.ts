@@ -12,6 +12,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { runsCanvas } from "../../base/values/canvas-names.ts";
 import type { Store } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf, resolveClaim } from "../../task/define/claim.ts";
@@ -31,7 +32,7 @@ import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts"
 import { isBudget } from "../limits/budget-cache.ts";
 import { BudgetCheck } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
-import { type NewInput, runsCanvas, withoutInheritedPermits } from "./change-spec.ts";
+import { type NewInput, withoutInheritedPermits } from "./change-spec.ts";
 
 /**
  * Validates the new input `value`, and computes the limits and the agent that depend on it. Limits

@@ -1,5 +1,6 @@
 /** An erasure covers what was stored without the tags of its definition. */
 import { expect, test } from "vitest";
+import { chain, each, group } from "../../../src/canvas/index.ts";
 import { defineTask, type EraseReport } from "../../../src/index.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { KEY_A, withKeys } from "../encryption/keys.ts";
@@ -86,4 +87,22 @@ test("erase: an input whose tags cannot be computed is left to a person", async 
   await service.tasks.enqueue("ingest", { customer: tag }, { id: "wrong-field" });
   await service.tasks.enqueue("ingest", undefined, { id: "no-input" });
   expect(reasons(await world.drive(app.erase({ tag })))).toEqual({ "wrong-field": "tags-unknown" });
+});
+
+test("erase: a canvas that has not started goes by the tags of its first parts", async () => {
+  await using world = createWorld();
+  const ingest = defineIngest();
+  const app = await world.app([ingest]);
+  await world.drive(app.createWorker({ queues: ["other"] }).start());
+  const twice = group({ one: ingest, two: ingest });
+  await twice.delay(JOB, LATER);
+  await chain(each(ingest), ingest as never).delay([JOB, JOB] as never);
+  await app.schedules.create("ours", { task: twice, every: "1d", input: JOB });
+  await twice.delay(OTHER, { id: "theirs" });
+  await each(ingest).delay([OTHER, { tenant: tag }], { id: "mixed" });
+  const report = await world.drive(app.erase({ tag }));
+  expect(report).toMatchObject({ complete: false, removed: 2, removedSchedules: 1 });
+  expect(reasons(report)).toEqual({ mixed: "tags-unknown" });
+  expect(await keysWith(world.store, /SECRET/)).toEqual([]);
+  expect((await app.tasks.list()).items.map(({ id }) => id)).toEqual(["mixed", "theirs"]);
 });
