@@ -93,6 +93,7 @@ export const LASTING: readonly string[] = [
   "sql-call/",
   "schedule/",
   "stat/",
+  "ran/",
   "lost/",
   "expired/",
   "finding/",

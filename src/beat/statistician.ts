@@ -4,7 +4,7 @@
  * Each worker stores its statistics minute by minute. This loop sums the minutes of each past hour
  * into one record, and removes old records: minutes after 3 hours, hours and the records of
  * releases after 30 days. It also removes the entries that list retried, paused and expired tasks
- * for `etask doctor` (`problemRange`), once they are an hour old, and old entries of `success/`.
+ * for `etask doctor` (`problemRange`), once they are an hour old, and old entries of `ran/`.
  *
  * An hour is written once, some minutes after its end, when the last workers have written their
  * minutes. The write applies only if the record does not exist, so two leaders do no harm. Minutes
@@ -14,7 +14,7 @@ import { pause } from "../base/async/loop.ts";
 import { COMMIT_PARTS_MAX } from "../store/limits.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import type { KeyRange } from "../store/range.ts";
-import { deleteOldSuccesses } from "../task/indexes/unique-successes.ts";
+import { deleteOldRuns } from "../task/indexes/unique-runs.ts";
 import { problemRange } from "../task/keys/keyspace.ts";
 import {
   HOUR_MS,
@@ -48,7 +48,7 @@ export async function runStatistician(beat: BeatDeps, signal: AbortSignal): Prom
     await clear(beat, problemRange("retry", 0, now - HOUR_MS), signal);
     await clear(beat, problemRange("paused", 0, now - HOUR_MS), signal);
     await clear(beat, problemRange("expired", 0, now - HOUR_MS), signal);
-    await deleteOldSuccesses(beat.store, now, signal);
+    await deleteOldRuns(beat.store, now, signal);
     const next = thisHour + HOUR_MS + LATE_MS;
     await pause(beat, next - clock.now() + LATE_MS * random.next(), signal);
   }

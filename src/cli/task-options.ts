@@ -32,7 +32,7 @@ const OWN_FLAGS: Readonly<Record<string, FlagFields>> = {
   retention: {
     retention: field(
       "duration",
-      "how long the finished task is kept (default: 1h if it succeeded, else 7d)",
+      "how long the finished task is kept (default: 1h after a success, or 4d with --id; else 7d)",
     ),
   },
   unique: {

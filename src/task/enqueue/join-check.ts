@@ -102,10 +102,15 @@ export function requireReplaceable(call: Tagged, task: SpecRecord): void {
   if (!mayJoin(call, task) || mayHideTenants(call, task)) throw mismatchOf(call, task);
 }
 
+/** Whether each side has a tag that the other lacks. Any such tag may name a tenant. */
+export function haveOtherTags(call: Tagged, task: Tagged): boolean {
+  return !hasAllTagsOf(call, task) && !hasAllTagsOf(task, call);
+}
+
 /** Whether each side has a tag that the other lacks, and neither knows its definition's tags. */
 function mayHideTenants(call: Tagged, task: Tagged): boolean {
   if (call.definedTags ?? task.definedTags) return false;
-  return !hasAllTagsOf(call, task) && !hasAllTagsOf(task, call);
+  return haveOtherTags(call, task);
 }
 
 /** The message omits the task's tags, because they may name another tenant. */

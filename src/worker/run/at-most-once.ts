@@ -26,7 +26,9 @@ import {
   indexFieldsOf,
 } from "../../task/attempts/attempt.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
+import { ranWrites } from "../../task/indexes/unique-runs.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
@@ -39,6 +41,7 @@ export interface OnceRun
     StepsRun,
     "attempt" | "spec" | "signal" | "aborted" | "trackStateWrite" | "onTaskLost"
   > {
+  readonly task: RegisteredTask | undefined;
   readonly workflow: Workflow | undefined;
   readonly acceptingAgent: string | undefined;
   /** Resolves when no write of the task's state is under way. */
@@ -64,13 +67,16 @@ export async function markBegun(run: OnceRun, deps: AttemptRunDeps): Promise<voi
 
 /** Returns the attempt with its new state, or `undefined` if it no longer holds its task. */
 async function writeBegun(
-  { attempt, spec }: OnceRun,
+  { attempt, spec, task }: OnceRun,
   { store, runtime, giveUp, leaseTtlMs = 1 }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
   // The value is the lease time, for which a rescuer waits for the worker to come back.
   const { state } = attemptWith(attempt, { began: leaseTtlMs });
   const witness = taskKey(attempt.id, "state");
-  const writes = [put(witness, encodeState(indexFieldsOf(attempt, spec), state))];
+  const writes = [
+    put(witness, encodeState(indexFieldsOf(attempt, spec), state)),
+    ...ranWrites(task, spec, runtime.clock.now()),
+  ];
   const part = { guards: [attemptHolds(attempt)], writes, witness };
   const heldAt = await commitHeld(store, part, runtime, giveUp);
   return heldAt === undefined ? undefined : { ...attempt, state, rewriteRevision: heldAt };

@@ -6,7 +6,7 @@ import { type DelayOptions, defineTask, FinalError, snooze } from "../../../src/
 import type { Part } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
-import { deleteOldSuccesses } from "../../../src/task/indexes/unique-successes.ts";
+import { deleteOldRuns } from "../../../src/task/indexes/unique-runs.ts";
 import { noteEvents } from "../../support/events.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -44,6 +44,7 @@ async function setUp(definition = {}, appOptions = {}) {
     world,
     app,
     store,
+    producer,
     script,
     paid,
     wait: (ms: number) => world.drive(sleep(ms)),
@@ -51,9 +52,13 @@ async function setUp(definition = {}, appOptions = {}) {
     byName: (input: unknown = A, options?: DelayOptions) =>
       world.drive(producer.tasks.enqueue("pay", input, options)),
     work: (concurrency = 10) => world.drive(app.createWorker({ concurrency }).start()),
+    async replaceWorker() {
+      store.away = true;
+      await world.drive((await world.app([pay])).createWorker().start());
+    },
     async ends(...tasks: { id: string }[]) {
       const ends = await world.drive(
-        Promise.all(tasks.map(({ id }) => app.tasks.handle(id).settle())),
+        Promise.all(tasks.map(({ id }) => producer.tasks.handle(id).settle())),
       );
       return ends.map((end) => (end.state === "succeeded" ? end.result : end.state));
     },
@@ -157,6 +162,36 @@ test.each([1, 10])("by name: tenants share no result with %d slots", async (slot
   expect((await t.ends(...tasks)).sort()).toEqual(TWICE);
 });
 
+test.each([
+  [1, {}],
+  [10, {}],
+  [1, { tags: ["export"] }],
+  [10, { tags: ["export"] }],
+  [1, { retention: { succeeded: 0 } }],
+])("by name: nor do tenants that the calls name, with %d slots and %j", async (slots, more) => {
+  await using t = await setUp(more);
+  for (const tenant of ["acme", "globex"]) await t.byName(A, { tags: [tenant] });
+  await t.work(slots);
+  await t.wait(5_000);
+  expect(t.paid).toEqual(["a", "a"]);
+});
+
+test.each(["fails", "is cancelled", "loses its worker"])(
+  "by name: if a task with atMostOnce %s, only a later call begins again",
+  async (fate) => {
+    await using t = await setUp({ atMostOnce: true });
+    const [first, second] = [await t.delay(), await t.byName()];
+    t.script.push(() => (fate === "fails" ? Promise.reject(new Error("No.")) : snooze("1d")));
+    await t.work(1);
+    await t.wait(500);
+    if (fate === "is cancelled") await t.world.drive(t.app.tasks.cancel(first.id));
+    if (fate === "loses its worker") await t.replaceWorker();
+    expect([await t.ends(second), t.paid]).toEqual([["cancelled"], []]);
+    expect(JSON.stringify(await t.producer.tasks.get(second.id))).toContain(first.id);
+    expect(await t.ends(await t.byName())).toEqual(["payment 1"]);
+  },
+);
+
 test("by name: child tasks do not share a run", async () => {
   await using t = await setUp();
   await t.work();
@@ -224,7 +259,7 @@ test("by name: a task that came with its key needs no further commit", async () 
     const { id } = await t.delay(A, { unique: "a" });
     await t.ends({ id });
     const isOfTask = ({ writes }: Part) =>
-      writes.some(({ key }) => key.includes(id) || key.startsWith("success/"));
+      writes.some(({ key }) => key.includes(id) || key.startsWith("ran/"));
     return t.store.commits.filter((parts) => parts.some(isOfTask)).length;
   };
   expect(await commitsOf({})).toBe(await commitsOf({ unique: false }));
@@ -244,7 +279,7 @@ test("by name: the Beat deletes the entry of a success once its task is gone", a
     await clock.settle();
     ending.abort();
     await loop;
-    return (await store.range(prefixRange("success/"))).entries.length;
+    return (await store.range(prefixRange("ran/"))).entries.length;
   };
   expect([await entriesAfter(0.9), await entriesAfter(1), await entriesAfter(23)]).toEqual([
     2, 1, 0,
@@ -257,9 +292,8 @@ test("by name: the Beat leaves an old entry that a new success has just replaced
   await t.ends(await t.delay());
   const { clock, store } = t.world;
   const deletesEntry = ({ writes }: Part) =>
-    writes.some(({ op, key }) => op === "delete" && key.startsWith("success/"));
-  const sweep = () =>
-    deleteOldSuccesses(store, clock.now() + 7_200_000, new AbortController().signal);
+    writes.some(({ op, key }) => op === "delete" && key.startsWith("ran/"));
+  const sweep = () => deleteOldRuns(store, clock.now() + 7_200_000, new AbortController().signal);
   const held = await t.world.hold(deletesEntry, sweep);
   const [first, second] = [await t.delay(), await t.byName(A, { in: "1m" })];
   await t.ends(first);
