@@ -155,7 +155,8 @@ export class Mailers {
     if (next.state === "succeeded") this.#judge(id, mailer);
     // Only a sleep, a pause and a return to the queue are no doing of the handler.
     const isRedone = next.state === "scheduled" && !next.asleep && next.pausedAt === undefined;
-    if (lossesOf(next) > lossesOf(before)) mailer.losses += 1;
+    // A worker that is killed while it stops counts against no task, but `by` names the rescuer.
+    if (lossesOf(next) > lossesOf(before) || next.by !== undefined) mailer.losses += 1;
     else if (isRedone || !hasSteps(next)) mailer.excuses += 1;
   }
 
