@@ -7,6 +7,7 @@
  * free, or each measurement would remove the same excess again.
  */
 import type { Runtime } from "../base/async/loop.ts";
+import { publish } from "../base/events/events.ts";
 import { minuteOf } from "../base/time/minute.ts";
 import { ID_RETENTION } from "../broker/moves/retention.ts";
 import { readExpire } from "../broker/moves/sweep.ts";
@@ -24,6 +25,7 @@ const USED_SHARE_MAX = 0.4;
 const STEP_TASKS = 500;
 /** Beyond this many removals that await a compaction, the latest are counted as one. */
 const REMOVALS_MAX = 200;
+const REPORT_EVERY_MS = 3_600_000;
 const EXTRA_MS = ID_RETENTION.succeededMs - DEFAULT_RETENTION.succeededMs;
 
 /** An entry of the index `expire/` whose tasks may be removed, and their number and size. */
@@ -42,6 +44,7 @@ export class EarlyRemoval {
   #nextMinute: number;
   /** The removals whose space the history still holds, oldest first. */
   readonly #uncompacted: { readonly revision: Revision; readonly bytes: number }[] = [];
+  #reportsAt = 0;
 
   constructor(store: Store, runtime: Runtime) {
     this.#store = store;
@@ -59,6 +62,11 @@ export class EarlyRemoval {
     if (excessBytes <= 0) return false;
     if (this.#candidates.length === 0) return this.#readPage();
     await this.#remove(this.#takeOldest(excessBytes), signal);
+    const now = this.#runtime.clock.monotonic();
+    if (now >= this.#reportsAt) {
+      this.#reportsAt = now + REPORT_EVERY_MS;
+      publish("etask:beat:removed-early", { usedBytes, quotaBytes });
+    }
     return true;
   }
 

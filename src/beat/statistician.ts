@@ -11,10 +11,10 @@
  * are kept long enough for another leader to sum them if one dies.
  */
 import { pause } from "../base/async/loop.ts";
+import { deleteOldRuns } from "../broker/moves/unique-runs.ts";
 import { COMMIT_PARTS_MAX } from "../store/limits.ts";
 import { del, keyAbsent, put } from "../store/part.ts";
 import type { KeyRange } from "../store/range.ts";
-import { deleteOldRuns } from "../task/indexes/unique-runs.ts";
 import { problemRange } from "../task/keys/keyspace.ts";
 import {
   HOUR_MS,

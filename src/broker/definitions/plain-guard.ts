@@ -29,6 +29,8 @@ const META_WAIT_MS = 1_000;
 export interface PlainCall {
   readonly name: string;
   readonly input?: unknown;
+  /** The signal of `signalOrStart`. */
+  readonly signal?: unknown;
   readonly allowPlain?: boolean | undefined;
 }
 
@@ -132,13 +134,16 @@ export class PlainGuard {
   }
 
   async #requireCalls(calls: readonly PlainCall[], open?: OpenTransaction): Promise<void> {
-    const unmeant = calls.filter(({ allowPlain }) => !allowPlain);
+    const unmeant = calls.filter(
+      ({ input, signal, allowPlain }) =>
+        !allowPlain && (input !== undefined || signal !== undefined),
+    );
     const name = await this.#firstEncrypted(unmeant, open);
     if (name === undefined) return;
     throw new InvalidOptionsError(
       `The workers of ${name} encrypt, and this process has no codec, so the input was not ` +
         "stored. Pass their codec to createApp; give a command --app FILE. To store the input in " +
-        "plain text, pass allowPlain: true, or --allow-plain.",
+        "plain text, set allowPlain.",
     );
   }
 

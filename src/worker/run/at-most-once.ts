@@ -15,6 +15,7 @@ import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { lateResultPart } from "../../broker/moves/late-result.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import { outcomeUnknown } from "../../broker/moves/rescue.ts";
+import { ranWrites } from "../../broker/moves/unique-runs.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { type Part, put } from "../../store/part.ts";
@@ -28,7 +29,6 @@ import {
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
-import { ranWrites } from "../../task/indexes/unique-runs.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";

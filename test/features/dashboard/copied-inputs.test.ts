@@ -25,7 +25,7 @@ test.each([byName, byField])("a hook and a canvas hide their copies, case %#", a
   await served.app.createWorker().start();
   const handles = [
     await charge.delay(ORDER),
-    await chain(charge, charge).delay(ORDER),
+    await chain(charge, charge as never).delay(ORDER),
     await each(charge).delay([ORDER]),
     await each(greet).delay(["Ada"]),
   ];

@@ -105,6 +105,14 @@ test("no codec: other types, decodeOnly, and changes without data stay", async (
   expect((await app.tasks.cancel("waits")).outcome).toBe("cancelled");
 });
 
+test("no codec: a task without an input is not refused", async () => {
+  await using world = createWorld();
+  await startWorker(world, ENCRYPTS);
+  const { tasks } = await world.app();
+  await expect(tasks.enqueue("charge", 1)).rejects.toThrow(REFUSAL);
+  expect((await tasks.enqueue("charge", undefined)).created).toBe(true);
+});
+
 test("no codec: a declared schedule is refused, also beside its task's definition", async () => {
   await using world = createWorld();
   await startWorker(world, ENCRYPTS);

@@ -8,21 +8,24 @@ const BACKLOG = 20;
 const sleep = ({ clock }: World, ms: number) =>
   new Promise<void>((resolve) => void clock.after(ms, resolve));
 
-test("snooze: tasks that poll do not starve a later one", async () => {
+const AGAIN = { unique: { key: String, again: true } };
+
+test.each([{}, AGAIN])("snooze: tasks that poll starve no later one: %j", async (options) => {
   await using world = createWorld();
   let polls = 0;
   const poll = defineTask({
     name: "poll",
-    async run(_: number) {
+    ...options,
+    async run(n: number) {
+      if (n === 40) return polls;
       await sleep(world, 100);
       return ++polls > 400 ? "over" : snooze("1s");
     },
   });
-  const later = defineTask({ name: "later", run: () => polls });
-  const app = await world.app([poll, later]);
+  const app = await world.app([poll]);
   await poll.delayMany(Array.from({ length: 40 }, (_, n) => n));
   await world.drive(sleep(world, 10));
-  const handle = await later.delay();
+  const handle = await poll.delay(40);
   await world.drive(app.createWorker({ concurrency: 1 }).start());
   expect(await world.drive(handle.result())).toBeLessThan(80);
 });

@@ -4,6 +4,7 @@ import { runSpaceWatch } from "../../../src/beat/space.ts";
 import { runSweeper } from "../../../src/beat/sweeper.ts";
 import { type App, type DelayOptions, defineTask } from "../../../src/index.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
+import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const HOUR = 3_600_000;
@@ -113,6 +114,7 @@ test("ids: above 40 % of the quota the oldest go, and only as many as needed", a
     await world.clock.advance(HOUR / 2);
   }
   const kept = async () => (await app.tasks.list()).items.map(({ id }) => id).sort();
+  using reports = noteEvents("etask:beat:removed-early");
   await using beat = beatOn(world);
   await beat.measures(0.415);
   // The usage has not fallen, because the history still holds the first two.
@@ -129,4 +131,5 @@ test("ids: above 40 % of the quota the oldest go, and only as many as needed", a
   expect(await kept()).toEqual(["5", "asked", "failed"]);
   for (let minute = 0; minute < 30; minute++) await beat.measures(0.7);
   expect(await kept()).toEqual(["asked", "failed"]);
+  expect(reports.seen).toEqual([{ usedBytes: 0.415 * QUOTA, quotaBytes: QUOTA }]);
 });

@@ -10,7 +10,9 @@ import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { makeSandbox } from "../cli/command.ts";
 
 const server = postgresForFile();
-const exportCsv = defineTask({ name: "export", priority: 8, unique: "all", run: () => {} });
+// A worker would apply a plain `unique` by itself.
+const unique = { key: "all", again: true };
+const exportCsv = defineTask({ name: "export", priority: 8, unique, run: () => {} });
 
 async function open() {
   const store = newStoreIn(server().url);
@@ -49,7 +51,7 @@ test("a call with tx is reported, at the latest when its app closes", async () =
   await web.tasks.enqueue("export", 1, { tx: shop.tx, priority: 8 });
   await shop.sql("commit");
   await web.close();
-  expect(told.seen).toMatchObject([{ missing: { unique: { key: "all" } } }]);
+  expect(told.seen).toMatchObject([{ missing: { unique } }]);
 });
 
 test.each([
@@ -69,7 +71,7 @@ test.each([
   await enqueue({ id: "a", priority: 8 });
   await expect
     .poll(() => findingsIn(60_000))
-    .toEqual([expect.stringContaining('{"unique":{"key":"all"}}')]);
+    .toEqual([expect.stringContaining('{"unique":{"key":"all","again":true}}')]);
   await enqueue({ id: "b", priority: 8, unique: false, allowPlain: true });
   await expect.poll(() => findingsIn(60_000)).toEqual([]);
 });

@@ -1,12 +1,19 @@
 /** The worker applies a plain `unique` to calls that lack the definition. */
 import { expect, test } from "vitest";
 import { runStatistician } from "../../../src/beat/statistician.ts";
+import { deleteOldRuns } from "../../../src/broker/moves/unique-runs.ts";
 import { encrypt } from "../../../src/codec/index.ts";
-import { type DelayOptions, defineTask, FinalError, snooze } from "../../../src/index.ts";
+import {
+  type DelayOptions,
+  defineSignal,
+  defineTask,
+  FinalError,
+  snooze,
+  type TaskContext,
+} from "../../../src/index.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
-import { deleteOldRuns } from "../../../src/task/indexes/unique-runs.ts";
 import { noteEvents } from "../../support/events.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -167,7 +174,6 @@ test.each([
   [10, {}],
   [1, { tags: ["export"] }],
   [10, { tags: ["export"] }],
-  [1, { retention: { succeeded: 0 } }],
 ])("by name: nor do tenants that the calls name, with %d slots and %j", async (slots, more) => {
   await using t = await setUp(more);
   for (const tenant of ["acme", "globex"]) await t.byName(A, { tags: [tenant] });
@@ -234,13 +240,43 @@ test("by name: a manual retry runs", async () => {
   expect(await t.ends(first, second)).toEqual(TWICE);
 });
 
-test("by name: work whose result is gone is not repeated", async () => {
-  await using t = await setUp({ retention: { succeeded: 0 } });
+test("by name: work whose task was removed early is not repeated", async () => {
+  await using t = await setUp();
   await t.work();
-  const [first, second] = [await t.byName(), await t.byName()];
+  const [first, second] = [await t.byName(), await t.byName(A, { in: "1m" })];
+  await t.ends(first);
+  await t.world.drive(t.app.tasks.remove(first.id));
   expect([await t.ends(second), t.paid]).toEqual([["cancelled"], ["a"]]);
   expect(JSON.stringify(await t.app.tasks.get(second.id))).toContain(first.id);
 });
+
+test.each([{}, { atMostOnce: true }])(
+  "by name: a retention of 0 leaves no entry: %j",
+  async (more) => {
+    await using t = await setUp({ retention: 0, ...more });
+    await t.work();
+    await t.delay();
+    await t.wait(2_000);
+    expect([t.paid, (await t.world.store.range(prefixRange("ran/"))).entries]).toEqual([["a"], []]);
+  },
+);
+
+test.each(["while it waits", "before a worker takes it"])(
+  "by name: a task that gets a signal %s reads it",
+  async (when) => {
+    const item = defineSignal<string>("item");
+    const run = (_: Invoice, ctx: TaskContext) => ctx.waitFor(item);
+    await using t = await setUp({ run });
+    await t.work();
+    const first = await t.byName();
+    const second = await t.byName(A, when === "while it waits" ? {} : { in: "1m" });
+    await t.wait(1_000);
+    await t.world.drive(t.producer.tasks.signal(second.id, item, "milk"));
+    if (when === "while it waits") expect(await t.ends(second)).toEqual(["milk"]);
+    await t.world.drive(t.producer.tasks.signal(first.id, item, "tea"));
+    expect(await t.ends(first, second)).toEqual(["tea", "milk"]);
+  },
+);
 
 test("by name: the runs of a stored schedule do not overlap", async () => {
   await using t = await setUp();

@@ -73,6 +73,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "failure-facts",
     "keys/call-keys",
     "keys/chat-keys",
+    "keys/hook-names",
     "keys/claim-keys",
     "keys/diagnosis-keys",
     "keys/keyspace",

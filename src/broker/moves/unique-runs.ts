@@ -12,14 +12,13 @@ import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { type ClaimOptions, isPlainUnique } from "../define/claim.ts";
-import { PREFIX } from "../keys/families.ts";
-import { readOr } from "../read/task-reader.ts";
-import { decodeClaim } from "../records/decode.ts";
-import { encodeRecord, type SpecRecord } from "../records/records.ts";
+import { type ClaimOptions, isPlainUnique } from "../../task/define/claim.ts";
+import { PREFIX } from "../../task/keys/families.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeClaim } from "../../task/records/decode.ts";
+import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
-/** An entry counts for as long as its task is kept, within these bounds. */
-const KEEP_MS_MIN = 3_600_000;
+/** An entry counts for as long as its task is kept, but at most for this long. */
 const KEEP_MS_MAX = 86_400_000;
 
 /**
@@ -41,7 +40,9 @@ export function ranWrites(
   keepMs: number = KEEP_MS_MAX,
 ): Write[] {
   if (spec?.unique === undefined || !isPlainUnique(definition?.unique)) return [];
-  const until = at + Math.min(Math.max(keepMs, KEEP_MS_MIN), KEEP_MS_MAX);
+  // Whoever keeps no tasks must not pay for entries. Under `atMostOnce`, the begin has written one.
+  if (keepMs === 0) return spec.atMostOnce ? [del(ranKey(spec))] : [];
+  const until = at + Math.min(keepMs, KEEP_MS_MAX);
   return [put(ranKey(spec), encodeRecord({ id: spec.id, until }))];
 }
 
