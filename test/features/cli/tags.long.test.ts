@@ -62,7 +62,9 @@ test("an empty variable in a filter changes nothing, and a removal spares waitin
     }
   }
   expect((await sandbox.etask("tasks", "remove", "--until", "0s")).stdout).toBe("ended");
-  const waiting = await sandbox.etask("tasks", "remove", "--state", "pending", "scheduled");
+  const { stderr } = await sandbox.etask("tasks", "remove", "--all");
+  const flags = stderr.split("add: ").at(-1)?.split(" ") ?? [];
+  const waiting = await sandbox.etask("tasks", "remove", "--all", ...flags);
   expect(waiting.stdout).toBe("later\nwaits");
 });
 
