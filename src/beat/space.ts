@@ -30,6 +30,7 @@ import { publish } from "../base/events/events.ts";
 import { COMMIT_BYTES_MAX } from "../store/limits.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
+import { StoreFullError } from "../store/store-errors.ts";
 import { type StoreUsage, usedShare } from "../store/upkeep.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
@@ -69,10 +70,15 @@ export async function runSpaceWatch(
   const earlyRemoval = new EarlyRemoval(store, beat);
   while (!signal.aborted) {
     const usage = await upkeep.usage();
-    await adjust(store, usage, { at: clock.now(), leader });
+    await adjust(store, usage, { at: clock.now(), leader }).catch(ignoreStoreFull);
     const isRemoving = usage && (await earlyRemoval.step(usage, signal));
     await pause(beat, isRemoving ? POLL_REMOVING_MS : pauseFor(usage), signal);
   }
+}
+
+/** A full store refuses new tasks by itself, and the early removal must go on. */
+function ignoreStoreFull(error: unknown): void {
+  if (!(error instanceof StoreFullError)) throw error;
 }
 
 function pauseFor(usage: StoreUsage | undefined): number {

@@ -8,8 +8,10 @@ import { expect, test } from "vitest";
 import { findEtcd } from "../../../scripts/etcd.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { type App, createApp } from "../../../src/app/app.ts";
+import { runLoop } from "../../../src/base/async/loop.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
+import { runSpaceWatch } from "../../../src/beat/space.ts";
 import { runWorkflowSweeper } from "../../../src/beat/sweeper.ts";
 import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -122,7 +124,7 @@ test("the Beat sweeps past a large workflow, which goes once the quota is raised
   await fill(app, server, { "a-large": { steps: 40 }, ...Object.fromEntries(small) });
   const sweepUntil = async (left: readonly string[]) => {
     const ending = new AbortController();
-    const clock = createWrongClock(systemClock, 7_200_000);
+    const clock = createWrongClock(systemClock, 5 * 86_400_000);
     const beat = { store: app.store, clock, random: systemRandom };
     const sweeping = runWorkflowSweeper(beat, ending.signal);
     const isSwept = expect.poll(() => idsIn(app)).toEqual(left);
@@ -134,4 +136,16 @@ test("the Beat sweeps past a large workflow, which goes once the quota is raised
   await server.restart();
   await server.ctl("alarm", "disarm");
   await sweepUntil([]);
+});
+
+test("the Beat removes tasks that are kept for their ids, although etcd refuses writes", async () => {
+  await using server = await startEtcd({ quotaBytes: 8 * MIB });
+  await using app = await open(server);
+  await fill(app, server, {});
+  const ending = new AbortController();
+  const runtime = { clock: createWrongClock(systemClock, 7_200_000), random: systemRandom };
+  const beat = { ...runtime, store: app.store, leader: "me" };
+  const watching = runLoop("space", runtime, ending.signal, (ends) => runSpaceWatch(beat, ends));
+  const isSwept = expect.poll(() => idsIn(app)).toEqual([]);
+  await Promise.all([watching, isSwept.finally(() => ending.abort())]);
 });
