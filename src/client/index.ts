@@ -10,7 +10,7 @@
  * ```
  */
 
-import { SCOPE_FIELDS } from "../base/values/scope-fields.ts";
+import type { SCOPE_FIELDS } from "../base/values/scope-fields.ts";
 import type { StreamReader } from "../task/define/stream.ts";
 import type {
   Act,
@@ -292,6 +292,9 @@ export class DashboardClient {
   }
 }
 
+/** A copy, because the client shares no code with the server. */
+const SCOPES: typeof SCOPE_FIELDS = ["prefix", "name", "queue", "node", "agent"];
+
 /**
  * Replaces `undefined` with `null` in the fields that say whose tasks are meant. JSON would drop
  * such a field, and so select the tasks of others; `null` makes the server refuse the request. Only
@@ -301,7 +304,7 @@ function withScopesKept(input: unknown, scopes: readonly string[]): unknown {
   if (typeof input !== "object" || input === null || Array.isArray(input)) return input;
   const kept: Record<string, unknown> = { ...input };
   for (const name of scopes) if (name in kept) kept[name] ??= null;
-  return { ...kept, filter: withScopesKept(kept.filter, ["tag", ...SCOPE_FIELDS]) };
+  return { ...kept, filter: withScopesKept(kept.filter, ["tag", ...SCOPES]) };
 }
 
 /** Encodes a query for the address; a list becomes repeated parameters. */
