@@ -106,11 +106,17 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     when: "No fault: one worker is busy while the other serves a long line.",
     plan: definePlan({
       cast: [beat("beat"), worker("one", ONE_SLOT), worker("other", ONE_SLOT)],
-      steps: [
-        { at: 500, act: order(1, { moves: ["ignore the signal"] }) },
-        ...burst(600, 10, 22, { moves: ["work"], limit: { key: "k", ready: 1 } }),
-        ...burst(700, 50, 20, { moves: ["work"], priority: 1 }),
-      ],
+      busyMs: 100_000,
+      // One round meets the race about every other time.
+      steps: Array.from({ length: 8 }).flatMap((_, round) => {
+        const [at, first] = [round * 12_000, round * 100];
+        const limit = { key: `k${round}`, ready: 1 };
+        return [
+          { at: at + 500, act: order(first + 1, { moves: ["ignore the signal"] }) },
+          ...burst(at + 600, first + 10, 22, { moves: ["work"], limit }),
+          ...burst(at + 700, first + 50, 20, { moves: ["work"], priority: 1 }),
+        ];
+      }),
     }),
   },
   {
@@ -200,10 +206,10 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     when: "A workflow is cancelled just before a step ends, and all watches lag.",
     plan: definePlan({
       rates: { ...NO_FAULTS, watchLag: 1 },
-      steps: [
-        { at: 500, act: flow(1, Array(20).fill(all({ kind: "function", moves: ["work"] }))) },
-        { at: 5_000, act: { kind: "cancel", id: "t1", graceMs: 5_000 } },
-      ],
+      steps: [1, 2, 3].flatMap((n) => [
+        { at: 500, act: flow(n, Array(20).fill(all({ kind: "function", moves: ["work"] }))) },
+        { at: 2_000 + n * 1_000, act: { kind: "cancel", id: `t${n}`, graceMs: 5_000 } },
+      ]),
     }),
   },
   {
