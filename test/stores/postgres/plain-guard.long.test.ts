@@ -16,7 +16,8 @@ test("no codec: calls in a transaction are refused, and leave it usable", async 
   await web.tasks.enqueue("charge", "", { id: "waits", in: "1d", allowPlain: true });
   await using tx = await begin(store);
   await expect(web.tasks.enqueue("charge", "card", { tx })).rejects.toThrow(REFUSAL);
-  await expect(web.tasks.enqueueMany("charge", [{}], { tx })).rejects.toThrow(REFUSAL);
+  const many = web.tasks.enqueueMany("charge", [{ input: "card" }], { tx });
+  await expect(many).rejects.toThrow(REFUSAL);
   await expect(web.tasks.signal("waits", "go", "card", { tx })).rejects.toThrow(REFUSAL);
   const meant = await web.tasks.enqueue("charge", "plain", { tx, unique: "k", allowPlain: true });
   await tx.query("COMMIT");
