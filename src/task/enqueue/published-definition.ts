@@ -6,6 +6,7 @@
  * A type that has only ever had the defaults has no record, unless the store accepts calls from
  * SQL.
  */
+import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import type { TaskOptions } from "../define/enqueue-options.ts";
@@ -131,7 +132,7 @@ export class PublishedDefinitions {
     if (cached) return cached;
     const read = readPublished(this.#store, name);
     read.catch(() => this.#cache.delete(name));
-    remember(this.#cache, name, { at, read });
+    remember(this.#cache, name, { at, read }, NAMES_MAX);
     return read;
   }
 
@@ -141,7 +142,7 @@ export class PublishedDefinitions {
     const cached = recall(this.#finished, name, at);
     if (cached) return cached;
     const published = await readPublished(transaction, name);
-    remember(this.#finished, name, { at, read: Promise.resolve(published) });
+    remember(this.#finished, name, { at, read: Promise.resolve(published) }, NAMES_MAX);
     return published;
   }
 }
@@ -149,9 +150,4 @@ export class PublishedDefinitions {
 function recall(cache: ReadonlyMap<string, CachedRead>, name: string, now: number) {
   const cached = cache.get(name);
   return cached && Math.abs(now - cached.at) < CACHE_MS ? cached.read : undefined;
-}
-
-function remember(cache: Map<string, CachedRead>, name: string, read: CachedRead): void {
-  if (cache.size >= NAMES_MAX) cache.clear();
-  cache.set(name, read);
 }
