@@ -64,6 +64,7 @@ export class SimStore implements Store {
     const ask: Ask = (what, act) => this.#ask({ what, writes: false, act });
     this.inbox = database && new SimInbox(network, database, process, ask);
     this.upkeep = {
+      isUnlimited: true,
       compact: (revision) =>
         this.#ask({
           what: `compact ${revision}`,

@@ -21,6 +21,7 @@ import { readClaimHolder } from "../broker/moves/claim-holder.ts";
 import { CLAIM_POLL_MS, claimWrites } from "../broker/moves/claim-part.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
 import { cleanUpUnreadSignals } from "../broker/moves/signal.ts";
+import { SpaceGauge } from "../broker/space/space-gauge.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
@@ -51,7 +52,11 @@ import { runTimedIndex } from "./timed-index.ts";
 import { checkSignals } from "./unread-signals.ts";
 
 /** Checks deadlines until `signal` aborts. */
-export async function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+export async function runDeadlines(deps: BeatDeps, signal: AbortSignal): Promise<void> {
+  // An expired task takes more space than a waiting one, and a whole backlog may expire at once.
+  const space = new SpaceGauge(deps.store, deps, "deadlines");
+  const beat = { ...deps, store: space.guard(deps.store, signal) };
+  await space.untilKnown();
   await using parked = new ParkedChecks(beat);
   const index = {
     name: "deadlines",

@@ -15,10 +15,12 @@
  * do nothing. If the process dies, another promoter continues; without any, entries wait.
  */
 
+import { within } from "../base/async/within.ts";
 import { keepSleepingPart } from "../broker/moves/lost-wake-ups.ts";
 import { endOverdue, overdueState } from "../broker/moves/overdue.ts";
 import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.ts";
 import { stayDeferredPart } from "../broker/retry/deferral.ts";
+import { SpaceGauge } from "../broker/space/space-gauge.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { readInBatches } from "../store/bounded-reads.ts";
 import type { Part } from "../store/part.ts";
@@ -39,15 +41,37 @@ import { runTimedIndex } from "./timed-index.ts";
 const READS_AT_ONCE = 32;
 
 /** Promotes until `signal` aborts; throws what the store throws. */
-export function runPromoter(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+export async function runPromoter(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  const space = new SpaceGauge(beat.store, beat, "promoter");
+  const store = space.guard(beat.store, signal);
   const index = {
     name: "promoter",
     range: dueRange,
     timeOf: dueTime,
     priorityOf: (entry: Entry) => readOr(entry, decodeDue)?.priority ?? DEFAULT_PRIORITY,
-    handle: (entries: readonly Entry[], now: number) => promote(beat.store, entries, now),
+    handle: async (entries: readonly Entry[], now: number) => {
+      const fitting = withSpaceFor(entries, space, now);
+      const allHandled = await promote(store, fitting, now);
+      if (fitting.length === entries.length) return allHandled;
+      await within(space.nextReading() ?? Promise.resolve(), { signals: [signal] });
+      return false;
+    },
   };
+  await space.untilKnown();
   return runTimedIndex(beat.store, beat, index, signal);
+}
+
+/**
+ * The entries that a nearly full store has space for. A promotion adds a state record, which makes
+ * a small task a quarter larger. So a backlog of those could fill the store before any has run.
+ */
+function withSpaceFor(entries: readonly Entry[], space: SpaceGauge, now: number): readonly Entry[] {
+  if (space.allows("queue")) return entries;
+  if (!space.allows("continue")) return [];
+  return entries.filter((due) => {
+    const spec = copyIn(due, now);
+    return !spec || spec.parent !== undefined;
+  });
 }
 
 /** Promotes the tasks of due entries. Returns whether all entries were handled. */

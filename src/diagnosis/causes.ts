@@ -18,7 +18,8 @@ type Codes = readonly (FindingCode | undefined)[];
 /** Causes come before their effects in this list. `undefined` stands for all other codes. */
 const CAUSE_ORDER: Codes = [
   ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
-  ...(["etcd-alarm", "disk-full", "worker-silent", "worker-blocked", "no-worker"] as const),
+  ...(["etcd-alarm", "disk-full", "store-full"] as const),
+  ...(["worker-silent", "worker-blocked", "no-worker"] as const),
   ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "beat-clock"] as const),
   ...(["nodes-down", "node-not-back", "agent-restarting", "key-holds-slots"] as const),
   ...(["certificate-expired", "agents-unreachable", "nodes-drained", "key-missing"] as const),
@@ -36,6 +37,7 @@ const EFFECTS_OF_NO_WRITES: readonly FindingCode[] = [
   ...(["request-stuck", "schedule-skips", "schedule-behind", "expired", "store-slow"] as const),
   ...(["store-full", "store-filling", "store-unavailable", "etcd-near-quota"] as const),
   "etcd-alarm",
+  "no-space",
   "worker-silent",
 ];
 
@@ -54,6 +56,7 @@ export const EFFECTS_OF_NO_BEAT: readonly Trait[][] = [["code no-beat"], ["code 
 /** What a finding explains by its code alone. */
 const EXPLAINED_BY_CODE: Partial<Record<FindingCode, FindingInternals["explains"]>> = {
   "disk-full": [["error code ENOSPC", "no node"]],
+  "store-full": [["code no-space"]],
   "workers-missing": [["code beat-missing"], ["code worker-gone"]],
   "worker-lost": [["end worker-lost"]],
   "beat-missing": EFFECTS_OF_NO_BEAT,

@@ -112,7 +112,8 @@ async function lateFinding(
   const { code, task, since, basis } = lateTasks[0];
   const { id, spec } = task;
   const [reason] = await reasonsOf(store, now, task, see);
-  if (!reason) return undefined;
+  // The finding about the store covers a task that waits for space, and a cancel would not help.
+  if (!reason || reason.code === "no-space") return undefined;
   const rule = SLOW_TASK_RULES[code];
   const isSilent = reason.code === "worker-silent";
   const cancel = rule.cancels && !isSilent ? await cancelAdvice(store, task) : undefined;

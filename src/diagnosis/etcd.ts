@@ -9,6 +9,7 @@
 
 import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
+import { mebibytes } from "../base/text/mebibytes.ts";
 import { sentencesOf } from "../base/text/sentences.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
@@ -19,7 +20,7 @@ import type { EtcdLocation } from "../store/store-url.ts";
 import { NO_WRITES } from "./causes.ts";
 import { type Advice, error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
 import { adviseShell } from "./server-commands.ts";
-import { mebibytes, QUOTA_FLAG, SPACE_OF_TASKS, takenByOthers } from "./space.ts";
+import { QUOTA_FLAG, SPACE_OF_TASKS, takenByOthers } from "./space.ts";
 
 const QUOTA_SHARE = 0.75;
 const WORTH_DEFRAGMENTING_BYTES = 256 * 1024 ** 2;

@@ -10,6 +10,7 @@ import { messageOf } from "../base/errors.ts";
 import { throwReplaced } from "../base/package-folder.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
+import { mebibytes } from "../base/text/mebibytes.ts";
 import { sentencesOf } from "../base/text/sentences.ts";
 import { causesOf } from "../base/values/causes.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
@@ -24,7 +25,6 @@ import type { PostgresLocation } from "../store/postgres/url.ts";
 import { NO_WRITES } from "./causes.ts";
 import { type Advice, error, type Finding, INTERNAL, ok, warning } from "./finding.ts";
 import { adviseShell, adviseSql } from "./server-commands.ts";
-import { mebibytes } from "./space.ts";
 
 const CHECK = "postgres";
 /** An open transaction matters from this age on, or once this many others have followed it. */

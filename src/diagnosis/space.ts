@@ -4,6 +4,7 @@
  * the store's history, it also checks that something else does so.
  */
 
+import { mebibytes } from "../base/text/mebibytes.ts";
 import { isOverdue, readDenied } from "../beat/denied-compaction.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { Store } from "../store/store.ts";
@@ -70,7 +71,7 @@ export function spaceFindings(
   if (isRefusing) {
     const headline = `nearly full: new tasks are refused${used ? ` (${used})` : ""}`;
     const details = [
-      "Running tasks can finish",
+      "Work that has begun goes first, and other tasks may wait for space",
       isDenied ? NOT_FREED : FREED,
       ...ofTasks,
       QUOTA_FLAG,
@@ -93,9 +94,4 @@ export function takenByOthers(
   return {
     cause: `This namespace holds only ${mebibytes(ownBytes)}; the rest is history or other keys`,
   };
-}
-
-/** A size of a store, as in "1.5 MiB". */
-export function mebibytes(bytes: number): string {
-  return `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
 }

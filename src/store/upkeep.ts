@@ -16,6 +16,9 @@ export interface StoreUpkeep {
   /** How full the store is; `undefined` if it has no quota. */
   usage(): Promise<StoreUsage | undefined>;
 
+  /** @internal It never has a quota, so workers need not ask for its usage. */
+  readonly isUnlimited?: boolean;
+
   /** @internal Whether the user may compact; changes nothing. Absent if every writer may. */
   mayCompact?(): Promise<boolean>;
 

@@ -31,7 +31,7 @@ import { hasGivenId } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 
-/** The Beat creates the admission key while the store is nearly full. */
+/** The admission key exists while the store is nearly full. */
 const HAS_SPACE = keyAbsent(ADMISSION_KEY);
 const SIGNAL_AGAIN = "Repeating the call is safe only if it has a signalId.";
 
@@ -81,7 +81,8 @@ export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, staleClaim: R
   const entry = firstEntry(spec, encoded);
   const claim = claimAddition(spec, staleClaim);
   const writes = [put(key, encoded), put(entry.key, entry.value())];
-  const guards = [keyAbsent(key), HAS_SPACE];
+  // A step is part of accepted work, whose space is freed only after its workflow has ended.
+  const guards = spec.parent ? [keyAbsent(key)] : [keyAbsent(key), HAS_SPACE];
   const otherwise = [key];
   writes.push(...deadlineWrites(spec), ...claim.writes);
   guards.push(...claim.guards);

@@ -7,14 +7,10 @@
  * must the task's notification key (`bell/`). That key is written while the task runs if a signal
  * arrives, or a step fails or frees a slot in a map. If the part is refused, something has happened
  * meanwhile, and the task resumes at once (`refused-ends.ts`).
- *
- * The part is also refused if it would create tasks while the store is nearly full (`ADMISSION_KEY`
- * exists). The task then sleeps for {@link NO_SPACE_MS} before it tries again.
  */
 import type { Guard, Part, Write } from "../../store/part.ts";
 import { type Attempt, firstStepFields } from "../../task/attempts/attempt.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
-import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import { afterSleep } from "../../task/records/next-counts.ts";
 import {
   type SharedChanges,
@@ -29,8 +25,6 @@ import { clearedCounts } from "./suspects.ts";
 
 /** A task without a timer is checked by the Beat after this time, in case a wake-up was lost. */
 const POLL_MS = 60_000;
-
-const NO_SPACE_MS = 10_000;
 
 /** A step that is created when its parent falls asleep. */
 export interface StepStart {
@@ -106,11 +100,6 @@ function definedFields<T extends object>(fields: T): DefinedFields<T> {
   return defined as DefinedFields<T>;
 }
 
-/** The keys that must be absent for a sleep to create its steps. */
-export function keysBlockingStarts({ starts }: Sleep): string[] {
-  return starts.length === 0 ? [] : [ADMISSION_KEY, ...starts.map(({ specKey }) => specKey)];
-}
-
 /**
  * A task's keys change their format with its first step, so that only versions of etask that know
  * steps touch it. This returns its deadline entries in the new format; none if the format stays.
@@ -119,11 +108,4 @@ export function deadlinesWithSteps({ state }: Attempt, spec: SpecRecord | undefi
   if (!spec) return [];
   const format = formatOf(spec, toRunning(state, state.at, { steps: 1 }));
   return format === formatOf(spec, state) ? [] : deadlineWrites(spec, format);
-}
-
-/** The sleep for a full store. It starts no steps; timers and signals still end it. */
-export function sleepForSpace(sleep: Sleep, at: number): Sleep {
-  const { next: _cannotStart, ...rest } = sleep;
-  const until = Math.min(sleep.until ?? Number.POSITIVE_INFINITY, at + NO_SPACE_MS);
-  return { ...rest, on: [], starts: [], waitsFor: "room in the store for its steps", until };
 }

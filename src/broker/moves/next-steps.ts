@@ -14,7 +14,7 @@
 import { isEnvelope } from "../../base/values/envelope.ts";
 import { keyAbsent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
-import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
@@ -44,7 +44,7 @@ export function stepsAfter({ state }: Sleeper, id: string): readonly NextStep[] 
 
 /** Whether the part that ends step `id` creates any of the steps that wait for it. */
 export function createsSteps({ writes }: Part, sleeper: Sleeper, id: string): boolean {
-  const specs = stepsAfter(sleeper, id).map(({ spec }) => taskKey(spec.id, "spec"));
+  const specs = blockingKeys(sleeper, id);
   return writes.some(({ key }) => specs.includes(key));
 }
 
@@ -58,13 +58,9 @@ export function othersOf(sleeper: Sleeper, id: string): string[] {
   return others;
 }
 
-/**
- * The keys that must be absent for the steps after `id` to be created: their specs, and
- * `ADMISSION_KEY`, which exists while the store is too full for new tasks.
- */
+/** The keys that must be absent for the steps after `id` to be created: their specs. */
 export function blockingKeys(sleeper: Sleeper, id: string): string[] {
-  const specs = stepsAfter(sleeper, id).map(({ spec }) => taskKey(spec.id, "spec"));
-  return specs.length === 0 ? [] : [ADMISSION_KEY, ...specs];
+  return stepsAfter(sleeper, id).map(({ spec }) => taskKey(spec.id, "spec"));
 }
 
 /**
@@ -104,7 +100,6 @@ export function beginNext(
     writes.push(put(key, bytes), put(entry.key, entry.value()));
     writes.push(put(stepKey(sleeper.id, name), WITH_STEPS.encode(stepRecord)));
   }
-  if (writes.length > 0) guards.push(keyAbsent(ADMISSION_KEY));
   return { guards, writes };
 }
 

@@ -8,10 +8,10 @@
 
 import type { Entry, PartResult } from "../../store/store.ts";
 import { type Attempt, attemptWith } from "../../task/attempts/attempt.ts";
-import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
-import { deadlinesWithSteps, type Sleep, sleepForSpace } from "./asleep.ts";
+import { deadlinesWithSteps, type Sleep } from "./asleep.ts";
 import type { FinishContext, Outcome } from "./attempt-outcome.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { blockingKeys, othersOf } from "./next-steps.ts";
@@ -58,7 +58,6 @@ export function replanEnd(
 
 function replanSleep(plan: EndPlan, sleep: Sleep, reads: Reads): EndPlan {
   const { attempt, context } = plan;
-  if (reads.has(ADMISSION_KEY)) return { ...plan, outcome: sleepForSpace(sleep, context.at) };
   // What the task waits for may have happened, or the id of a new step is in use. So the task
   // returns to its queue at once. The records of its steps are stored all the same, and the flag
   // `steps` tells the next attempt to read them.
@@ -82,7 +81,7 @@ function replanStepEnd(plan: EndPlan, parent: ParentSnapshot, reads: Reads): End
   }
   // A part that wakes the parent creates no steps, so only the fence can have failed.
   if (parent.mustWake) return undefined;
-  // A next step cannot be created, because its id is in use or the store is full.
+  // A next step cannot be created, because its id is in use.
   if (blockingKeys(parent, id).some((key) => reads.has(key))) return { ...plan, mustWake: true };
   // A next step may need the results of other steps too. The next try reads those again.
   const hasChanged = (other: string) =>

@@ -58,7 +58,10 @@ export interface WorkerView {
 
 /** Why a worker leaves a slot free while a task waits. */
 export interface ObstacleView {
-  /** `beside-suspect`, `paused`, `queue-limit`, `limit`, `no-idle-host` or `spare-place`. */
+  /**
+   * `beside-suspect`, `paused`, `queue-limit`, `limit`, `no-idle-host`, `no-space` or
+   * `spare-place`.
+   */
   readonly code: string;
   /** What the worker does because of it, as in "worker X …". */
   readonly text: string;

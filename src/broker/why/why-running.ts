@@ -26,6 +26,7 @@ import { because, type RedactTask, type WhyReason, withDetails, withStep } from 
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 import { whyAtNode } from "./why-at-node.ts";
+import { whyNoSpace } from "./why-no-space.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
 
 /**
@@ -91,6 +92,7 @@ export async function whyRunning(
     const text = "It cannot end, because its worker's codec keeps failing for its data";
     reasons.push(withStep(because("key-missing", text), TASK_STEPS.restoreKey()));
   }
+  if (hasWorker) reasons.push(...(await whyNoSpace(store, task)));
   const summary = summaryOf(task);
   if (hasWorker && refusal) {
     const text = `${BLOCKED}${redacted.error ? `: ${failureText(redacted.error)}` : ""}`;

@@ -37,6 +37,7 @@ import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
 import { type ExplainChild, whyDeferred } from "./why-deferred.ts";
 import { whyNoBeat } from "./why-no-beat.ts";
+import { whyNoSpace } from "./why-no-space.ts";
 import { whyPaused } from "./why-paused.ts";
 import { isPostponedCall, whyPostponedCall } from "./why-postponed-call.ts";
 
@@ -79,6 +80,8 @@ export async function whyScheduled(
   }
   if (leftMs > 0) return [laterReason(task, redacted, leftText(leftMs)), ...noBeat];
   if (noBeat.length > 0) return noBeat;
+  const noSpace = await whyNoSpace(store, task);
+  if (noSpace.length > 0) return noSpace;
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
 }
 

@@ -1,8 +1,8 @@
 /**
  * Explains for `why` a pending task: one that is ready, but that no worker has taken. `obstaclesTo`
- * collects all that applies: a paused queue, no suitable worker, the task's limits, no idle host,
- * no free slot, strict order, or workers that hold the task back. If nothing applies, the task is
- * only waiting for its turn, and the answer counts the tasks ahead of it.
+ * collects all that applies: a paused queue, a full store, no suitable worker, the task's limits,
+ * no idle host, no free slot, strict order, or workers that hold the task back. If nothing applies,
+ * the task is only waiting for its turn, and the answer counts the tasks ahead of it.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -37,6 +37,7 @@ import { STALL_MS } from "./rules.ts";
 import { withStateOfHolders } from "./stalled-holders.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 import { whyLimited } from "./why-limited.ts";
+import { whyNoSpace } from "./why-no-space.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
 /**
@@ -88,10 +89,11 @@ function aheadText({ count, complete }: Ahead): string {
 export async function obstaclesTo(
   store: Store,
   now: number,
-  { spec, state }: StoredTask,
+  task: StoredTask,
   snapshot: QueueSnapshot,
   ahead: Ahead = NONE_AHEAD,
 ): Promise<readonly WhyReason[]> {
+  const { spec, state } = task;
   const { settings, workers, running, readsLeases } = snapshot;
   const { queue, idle: needsIdleHost = false } = positionOf(spec, state);
   const allLimits = limitsToPass(spec, state);
@@ -104,8 +106,12 @@ export async function obstaclesTo(
   const { able, missing: noWorker } = workersFor(workers, { spec, state });
   // A worker's `room` says whether its host has spare capacity.
   const eligible = able.filter(({ room }) => !needsIdleHost || room?.idle);
+  const paused = settings.paused && pausedReason(queue, settings.paused, now);
+  // Workflows that wait for space keep their slots and permits, so more of those would not help.
+  const [noSpace] = await whyNoSpace(store, task);
+  if (noSpace) return [paused, noSpace, noWorker].filter((reason) => typeof reason === "object");
   return [
-    settings.paused && pausedReason(queue, settings.paused, now),
+    paused,
     noWorker,
     ...ofUniqueKey,
     ...ofLimits,

@@ -173,6 +173,16 @@ export function sequenceWithin(earlier: string, own: string): string {
   return `${earlier.slice(0, TIME_LENGTH)}${own.slice(TIME_LENGTH)}`;
 }
 
+/**
+ * Like {@link sequenceWithin}, but the task goes before the others of its millisecond, next to the
+ * other steps of the workflow `root`. So workflows that were enqueued together end one after the
+ * other, instead of all advancing by one step at a time.
+ */
+export function sequenceByWorkflow(earlier: string, root: string, own: string): string {
+  const head = `${earlier.slice(0, TIME_LENGTH)}00${encodeTime(hash(root) % 32 ** 3, 3)}`;
+  return `${head}${own.slice(head.length)}`;
+}
+
 /** The lower bound of all sequences created at or after `ms`. */
 export function sequenceFloor(ms: number): string {
   return encodeTime(ms, TIME_LENGTH);

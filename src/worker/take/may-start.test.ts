@@ -38,6 +38,7 @@ function workerWith({ slotsMax = 4, queue, hasHeadroom = true, running = [] }: C
     options: resolveWorkerOptions({ queues: ["q"], concurrency: slotsMax }),
     endedTrees: { shouldSkip: ({ record }) => record.parent?.id === "over" },
     probation: new Probation(runtime.clock, () => {}),
+    space: { allows: () => true },
     oldHandlers: { has: () => false },
     strictTakes: new Set(),
     retries: { holdBack: () => 0 },

@@ -9,6 +9,8 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { counted } from "../../base/text/counted.ts";
 import { isPreemptible, isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
+import type { SpaceGauge } from "../../broker/space/space-gauge.ts";
+import { stageOfTake } from "../../broker/space/stages.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { lossesOf } from "../../task/records/current.ts";
@@ -53,6 +55,7 @@ export interface StartDeps extends CanRunDeps {
   /** Queues with strict order that have a take under way. They may have only one at a time. */
   readonly strictTakes: ReadonlySet<string>;
   readonly runtime: Runtime;
+  readonly space: Pick<SpaceGauge, "allows">;
   /** Whether the host has spare capacity, without which idle tasks do not run. */
   hasHeadroom(): boolean;
 }
@@ -77,6 +80,9 @@ const SPARE_SLOT = obstacle("spare-place", () => "reserves its last free slot fo
 
 const TAKING = obstacle("taking", (queue) => `is taking the first task in queue ${queue}`);
 
+/** The obstacle in a store that is nearly full; see `broker/space/stages.ts`. */
+export const NO_SPACE: StartObstacle = obstacle("no-space", () => "waits for space in the store");
+
 /**
  * The obstacle of tasks that wait for a limit. Such tasks are never offered for a take, so no
  * function below returns it; `unused-slots.ts` reports it directly.
@@ -96,6 +102,7 @@ export function obstacleTo(
   const general = workerObstacle(task, here) ?? queueObstacle(queue, here);
   if (general) return general;
   if (isTooLate(task, here.runtime.clock.now())) return OBSOLETE;
+  if (isHeldAsNew(task, here)) return NO_SPACE;
   if (idle && !here.hasHeadroom()) return NO_IDLE_HOST;
   return slotObstacle(task, here, tally) ?? strictRetryObstacle(task, here);
 }
@@ -122,7 +129,13 @@ export function queueObstacle(queue: string, here: StartDeps): StartObstacle | u
   const { suspect } = here.probation;
   if (suspect) return besideSuspect(suspect);
   if (here.settings.of(queue).record.paused) return PAUSED;
+  if (!here.space.allows("continue")) return NO_SPACE;
   return here.strictTakes.has(queue) ? TAKING : undefined;
+}
+
+/** Whether a task waits because it has not begun, and the store has no space for new work. */
+export function isHeldAsNew({ record }: ReadyEntry, { space }: Pick<StartDeps, "space">): boolean {
+  return !space.allows("begin") && stageOfTake(record, record) === "begin";
 }
 
 /**

@@ -20,7 +20,7 @@ import type { Revision, Store } from "../../store/store.ts";
 import { idlePrefix, isIdleOrder, priorityTextIn } from "../../task/keys/ready-keys.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
-import { freeSlotsIn, isStrict, obstacleTo, type StartDeps } from "./may-start.ts";
+import { freeSlotsIn, isHeldAsNew, isStrict, obstacleTo, type StartDeps } from "./may-start.ts";
 import type { SlotTally } from "./slot-tally.ts";
 import type { KindAlternation, NextTask, TakingSource } from "./taking-source.ts";
 import type { TaskBatches } from "./task-batches.ts";
@@ -89,7 +89,7 @@ export class Picker {
    * has caught up with revision `since`, and no window has unread ordinary tasks.
    */
   nothingWaits(since: Revision): boolean {
-    const followers = this.#deps.followers();
+    const followers = this.#sources();
     if (!followers.some(({ revision }) => revision >= since)) return false;
     return followers.every(({ queue, window }) => {
       // A task that was left to other workers counts too, so the window must claim it first.
@@ -105,7 +105,7 @@ export class Picker {
    * at the first idle task.
    */
   pick(slotsMax: number, withIdle: boolean): Picked[] {
-    const followers = this.#deps.followers();
+    const followers = this.#sources();
     if (followers.every(({ window }) => window.size === 0 && !window.claimAbove)) return [];
     const claimers = followers.filter(({ window }) => window.claimAbove);
     const tally = this.#deps.batches.newTally(slotsMax);
@@ -163,12 +163,25 @@ export class Picker {
     return [...picked.values()];
   }
 
+  /**
+   * The sources to take from. One whose first task waits for space is left out, so that begun work
+   * in the others goes on. In a strict queue no task may pass it.
+   */
+  #sources(): Sources {
+    const followers = this.#deps.followers();
+    if (this.#deps.space.allows("begin")) return followers;
+    return followers.filter(({ queue, window: { head } }) => {
+      return !head || !isHeldAsNew(head, this.#deps) || isStrict(queue, this.#deps);
+    });
+  }
+
   #actionFor(window: NextTask, head: ReadyEntry, tally: SlotTally, withIdle: boolean): HeadAction {
     const code = obstacleTo(head, this.#deps, tally)?.code;
     if (code === "over") return "drop";
     if (head.position.idle && !withIdle) return "stop";
     if (code === undefined) return this.#isEligible(window, head, tally) ? "pick" : "skip-queue";
-    return code === "queue-limit" || code === "elsewhere" ? "skip-queue" : "wait-for-slot";
+    const isOfQueue = code === "queue-limit" || code === "elsewhere" || code === "no-space";
+    return isOfQueue ? "skip-queue" : "wait-for-slot";
   }
 
   #notePick(queue: string): void {
@@ -235,7 +248,7 @@ export class Picker {
    */
   pressures(): Pressure[] {
     const waiting = new Map<string, number>();
-    for (const { queue, window } of this.#deps.followers()) {
+    for (const { queue, window } of this.#sources()) {
       waiting.set(queue, (waiting.get(queue) ?? 0) + window.ordinaryCount);
     }
     const found: Pressure[] = [];
@@ -256,7 +269,7 @@ export class Picker {
     if (this.pressures().some(({ queue }) => queue === undefined)) return true;
     if (!this.#deps.hasHeadroom() || this.#deps.slots.free > 1) return false;
     const hasIdle = ({ window }: TakingSource) => window.size > window.ordinaryCount;
-    const sources = this.#deps.followers().filter(hasIdle);
+    const sources = this.#sources().filter(hasIdle);
     return sources.some(({ queue }) => freeSlotsIn(queue, this.#deps, true) > 0);
   }
 }

@@ -13,7 +13,7 @@
  */
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/process-records.ts";
-import { NO_PERMIT, obstacleTo, queueObstacle, type StartObstacle } from "./may-start.ts";
+import { NO_PERMIT, NO_SPACE, obstacleTo, queueObstacle, type StartObstacle } from "./may-start.ts";
 import type { PickerDeps } from "./picker.ts";
 
 const REPORT_AFTER_MS = 1_000;
@@ -69,15 +69,16 @@ export class UnusedSlots {
 
   /** The first reportable obstacle among the next tasks of all shards and subqueues. */
   #findObstacle(): SlotObstacle | undefined {
-    const { slots, probation, batches, followers, options } = this.#deps;
+    const { slots, probation, batches, followers, options, space } = this.#deps;
     if (slots.free === 0) return undefined;
     const [first = ""] = options.queues;
     if (probation.suspect) return obstacleFrom(queueObstacle(first, this.#deps), first);
     for (const { queue, window } of followers()) {
       const { head } = window;
       const found = head && obstacleTo(head, this.#deps, batches.newTally(slots.free));
+      const ofSubqueues = space.allows("begin") ? NO_PERMIT : NO_SPACE;
       const blocked = window.lacksPermit
-        ? (queueObstacle(queue, this.#deps) ?? NO_PERMIT)
+        ? (queueObstacle(queue, this.#deps) ?? ofSubqueues)
         : undefined;
       const reported = obstacleFrom(found ?? blocked, queue);
       if (reported) return reported;

@@ -24,6 +24,7 @@ const RUN: RunStatus = {
   msUntilSleep: () => 5_000,
   holdMs: () => 0,
   hasLostLease: false,
+  lacksSpace: false,
   isDry: false,
   divergence: () => undefined,
   hasUnusedSince: () => false,

@@ -18,6 +18,7 @@
  * its event is recorded. `step-state.ts` has all states, and this folder's README the rules.
  */
 
+import { SPACE_POLL_MS } from "../../../broker/space/space-gauge.ts";
 import type { Revision } from "../../../store/store.ts";
 import { compare, END, following } from "../../../task/steps/history-position.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
@@ -46,6 +47,8 @@ export interface RunStatus {
   readonly isStopping: boolean;
   /** The worker has lost its lease, so not even child tasks may be created. */
   readonly hasLostLease: boolean;
+  /** The store is too full for another step. */
+  readonly lacksSpace: boolean;
   /** When the handler last stopped waiting. */
   readonly wokeAt: number;
   /** Reads are known to show all that was stored before this time, by whichever process. */
@@ -187,10 +190,14 @@ function startNew(steps: readonly Step[], run: RunStatus): Action | undefined {
   return { do: "start tasks", steps: tasks, freesSlot: false };
 }
 
-/** Starts steps once the deadlines of earlier ones are stored, unless the worker is stopping. */
+/**
+ * Starts steps once the deadlines of earlier ones are stored, unless the worker is stopping. In a
+ * full store the handler waits in memory, which writes nothing.
+ */
 function start(steps: readonly Step[], run: RunStatus): Action | undefined {
   if (steps.length === 0 || run.isStopping) return undefined;
-  return run.journal === "saved" ? { do: "start", steps } : FLUSH;
+  if (run.journal !== "saved") return FLUSH;
+  return run.lacksSpace ? waitFor(SPACE_POLL_MS) : { do: "start", steps };
 }
 
 /**

@@ -3,17 +3,6 @@
  */
 import { expiredFailure, type TaskFailure } from "../../../task/failure.ts";
 import type { StateRecord } from "../../../task/records/state-record.ts";
-import type { StepsHost } from "../engine/host.ts";
-import type { StepState } from "../engine/step-state.ts";
-
-/** Retry delay for starting a step's task while the store is full. */
-const NO_SPACE_RETRY_MS = 10_000;
-
-/** The state of a step that is paused because the store is full. */
-export function pauseForSpace({ runtime }: StepsHost): StepState {
-  const until = runtime.clock.now() + NO_SPACE_RETRY_MS;
-  return { is: "paused", until, reason: "room in the store" };
-}
 
 /** The failure for an id conflict. A plain object: an `Error` costs as much as starting a task. */
 export function idConflict(id: string): TaskFailure {

@@ -42,7 +42,7 @@ import { TASKS_MAX, type Waits } from "../engine/waits.ts";
 import { cancelTasks, cancelUnstarted } from "../kinds/cancel-tasks.ts";
 import { applyEnqueueMiddleware, childId, childRequest, childTemplate } from "../kinds/child.ts";
 import { newTask } from "../kinds/child-creation.ts";
-import { idConflict, lostItsRace, pauseForSpace } from "../kinds/child-failures.ts";
+import { idConflict, lostItsRace } from "../kinds/child-failures.ts";
 import { ChildLimitCheck } from "../kinds/child-limits.ts";
 import { rerunChild } from "../kinds/rerun-child.ts";
 import { StepTries } from "../kinds/tries.ts";
@@ -365,9 +365,7 @@ export class MapWork implements StepWork {
     const results = await host.commits.start(tasks);
     const conflictAt = results.findIndex(({ is }) => is === "taken");
     if (conflictAt >= 0) throw new StepMisusedError(idConflict(idAt(conflictAt)).message);
-    const isStoreFull = results.some(({ is }) => is === "no room");
-    if (isStoreFull) this.step.state = pauseForSpace(host);
-    return !isStoreFull;
+    return true;
   }
 
   /** The fields of the map's record while it runs. */

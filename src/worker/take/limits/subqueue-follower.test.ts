@@ -52,6 +52,7 @@ test("subqueue follower: other work runs after a few subqueues of a page", async
       } as unknown as PermitView,
       knows: () => true,
       changed: () => {},
+      space: { allows: () => true },
       isStrict: () => false,
       arbiter: new Arbiter({
         runtime,

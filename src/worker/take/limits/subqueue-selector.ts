@@ -7,6 +7,7 @@
  * taken, it is moved out of the way, and the search goes on. So a search changes the table:
  *
  * - If a limit is exhausted, the subqueue is blocked until that limit may have a permit again.
+ * - If the store has space only for work that has begun, it is blocked for a moment.
  * - If another worker should take the task, the subqueue is left to the others.
  * - If the task has expired, or costs more than a whole budget, it is dropped from memory. When the
  *   budget is raised, the subqueues are listed again.
@@ -14,10 +15,12 @@
  * At a subqueue of which only the store keys were read, the search waits for the values.
  */
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
+import { SPACE_POLL_MS } from "../../../broker/space/space-gauge.ts";
 import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { priorityTextIn } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { YIELD_MS } from "../arbiter/arbiter.ts";
+import { isHeldAsNew } from "../may-start.ts";
 import { mayHavePermits } from "./keys-only.ts";
 import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
@@ -27,6 +30,9 @@ import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
 const CHECKS_MAX = 256;
 /** Most semaphores whose skipped tasks are remembered. */
 const OVER_BUDGET_MAX = 20_000;
+
+/** Stands for a semaphore while a subqueue waits for space. No limit has such a name. */
+const SPACE = " space";
 
 type SearchStep = "continue" | "await-values";
 
@@ -55,6 +61,9 @@ export class SubqueueSelector {
 
   /** The next task of one index. The result is cached until the index changes. */
   nextIn(index: SubqueueIndex<CachedSubqueue>): NextChoice | undefined {
+    const cached = index.next;
+    if (cached && cached !== "none" && isHeldAsNew(cached.entry, this.#deps))
+      index.next = undefined;
     index.next ??= this.#search(index) ?? "none";
     return index.next === "none" ? undefined : index.next;
   }
@@ -115,6 +124,10 @@ export class SubqueueSelector {
     // `mayHavePermits` has just said no, but a rate limit has freed a permit since. A task without
     // its value cannot be taken, so check the subqueue again.
     if (subqueue.keysOnly) return "continue";
+    if (isHeldAsNew(head, this.#deps)) {
+      table.block(subqueue, { semaphore: SPACE, until: runtime.clock.now() + SPACE_POLL_MS });
+      return "continue";
+    }
     const chosen = table.choice.choose(subqueue, head);
     if (chosen) return { subqueue, position, entry: chosen.entry, eligible: chosen.eligible };
     this.#leaveToOthers(subqueue, position, head);

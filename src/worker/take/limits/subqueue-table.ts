@@ -19,6 +19,7 @@ import { prefixRange } from "../../../store/range.ts";
 import { rangeOfOwnSubqueue } from "../../../task/keys/limit-keys.ts";
 import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import { SubqueueChoice, type SubqueueChoiceDeps } from "../arbiter/subqueue-choice.ts";
+import type { StartDeps } from "../may-start.ts";
 import { PickedEntries } from "../picked-entries.ts";
 import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
 import { LoadWaits } from "./load-waits.ts";
@@ -47,7 +48,7 @@ const RELOADING_MAX = 64;
 const LOADING: SubqueueState = { name: "loading" };
 
 /** Dependencies of the subqueues of one queue. */
-export interface SubqueuesDeps extends FeedDeps, SubqueueChoiceDeps {
+export interface SubqueuesDeps extends FeedDeps, SubqueueChoiceDeps, Pick<StartDeps, "space"> {
   readonly permits: PermitView;
 }
 

@@ -68,6 +68,7 @@ function createSubqueues() {
     permits: permits as unknown as PermitView,
     knows: () => true,
     changed: () => {},
+    space: { allows: () => true },
     isStrict: () => false,
     arbiter: new Arbiter({
       runtime,

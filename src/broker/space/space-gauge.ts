@@ -1,0 +1,182 @@
+/**
+ * Tells a worker, or a loop of the Beat, which stages of work the store has space for
+ * (`stages.ts`).
+ *
+ * A worker can fill a small quota between two polls. So the gauge counts the bytes that go through
+ * {@link SpaceGauge.guard}, adds them to its last measurement, and holds back commits once they
+ * exceed {@link UNMEASURED_SHARE_MAX} of the free space. It measures only while its owner writes,
+ * or while the store is nearly full.
+ */
+
+import type { Runtime } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import type { Part } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import type { PartResult, Store } from "../../store/store.ts";
+import { adjustAdmission } from "./admission.ts";
+import { bytesMaxOf, type SpaceReading, type Stage } from "./stages.ts";
+
+/** How often whoever waits for space checks again. */
+export const SPACE_POLL_MS = 1_000;
+/** A write causes a measurement if the last one is older. */
+const READING_MS_MAX = 5_000;
+const WITHOUT_QUOTA_MS = 60_000;
+/** A server that does not answer delays the first task by at most this long. */
+const FIRST_READING_MS_MAX = 1_000;
+/** etcd's figures include a write after at most 100 ms. */
+const SETTLE_MS = 120;
+/** Small enough for several processes that write at once, each unseen by the others. */
+const UNMEASURED_SHARE_MAX = 1 / 16;
+/** What etcd stores with each put or deletion, besides key and value. */
+const WRITE_OVERHEAD_BYTES = 100;
+
+/** The space in a store, as one writer knows it. */
+export class SpaceGauge {
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #owner: string;
+  readonly #mayHaveQuota: boolean;
+  /** `undefined` if the store has no quota, or has not answered yet. */
+  #reading: SpaceReading | undefined;
+  #isKnown: boolean;
+  #unmeasuredBytes = 0;
+  /** By the monotonic clock. */
+  #staleAt = 0;
+  #measuring: Promise<void> | undefined;
+
+  /** `owner` names the worker or Beat. */
+  constructor(store: Store, runtime: Runtime, owner: string) {
+    this.#store = store;
+    this.#runtime = runtime;
+    this.#owner = owner;
+    this.#mayHaveQuota = store.upkeep !== undefined && !store.upkeep.isUnlimited;
+    this.#isKnown = !this.#mayHaveQuota;
+  }
+
+  /** Whether the store refuses new tasks. */
+  get isNearlyFull(): boolean {
+    return this.#reading?.closedAtBytes !== undefined;
+  }
+
+  /** Whether work of this stage may go on. False before the first measurement. */
+  allows(stage: Stage, moreBytes = 0): boolean {
+    const reading = this.#reading;
+    if (!reading) return this.#isKnown;
+    return reading.usedBytes + this.#unmeasuredBytes + moreBytes < bytesMaxOf(stage, reading);
+  }
+
+  /**
+   * Resolves after the next measurement, and starts one if any work may be waiting for it.
+   * `undefined` if there is nothing to wait for. Never rejects.
+   */
+  nextReading(): Promise<void> | undefined {
+    return this.isNearlyFull || !this.allows("queue") ? this.#measure() : this.#measuring;
+  }
+
+  /** Resolves when there is a measurement that {@link allows} can use. */
+  async untilKnown(): Promise<void> {
+    if (!this.#isKnown) await this.#measure();
+  }
+
+  /** Returns `store` with commits that wait for space. Once `ends` aborts, they go ahead. */
+  guard(store: Store, ends: AbortSignal): Store {
+    if (!this.#mayHaveQuota) return store;
+    return new GuardedStore(store, (parts) => this.#admit(parts, ends));
+  }
+
+  /** Counts a commit, after a wait if it has to. Deletions never wait, since they free space. */
+  #admit(parts: readonly Part[], ends: AbortSignal): Promise<void> | undefined {
+    const bytes = storedBytes(parts);
+    if (!this.#fits(bytes) && !ends.aborted && parts.some(hasPut)) {
+      return this.#admitLater(bytes, ends);
+    }
+    this.#count(bytes);
+    return undefined;
+  }
+
+  async #admitLater(bytes: number, ends: AbortSignal): Promise<void> {
+    while (!this.#fits(bytes) && !ends.aborted) await within(this.#measure(), { signals: [ends] });
+    this.#count(bytes);
+  }
+
+  #fits(bytes: number): boolean {
+    if (!this.#reading) return true;
+    return this.#unmeasuredBytes <= this.#unmeasuredMax && this.allows("write", bytes);
+  }
+
+  get #unmeasuredMax(): number {
+    const { quotaBytes = Number.POSITIVE_INFINITY, usedBytes = 0 } = this.#reading ?? {};
+    return UNMEASURED_SHARE_MAX * (quotaBytes - usedBytes);
+  }
+
+  /** Measures well before the limit, so that commits seldom wait. */
+  #count(bytes: number): void {
+    this.#unmeasuredBytes += bytes;
+    const isStale = this.#runtime.clock.monotonic() >= this.#staleAt;
+    if (isStale || this.#unmeasuredBytes > this.#unmeasuredMax / 4) void this.#measure();
+  }
+
+  #measure(): Promise<void> {
+    this.#measuring ??= (this.#isKnown ? this.#readLater() : this.#readFirst()).finally(() => {
+      this.#isKnown = true;
+      this.#measuring = undefined;
+    });
+    return this.#measuring;
+  }
+
+  #readFirst(): Promise<void> {
+    return within(this.#read(0), { ms: FIRST_READING_MS_MAX, clock: this.#runtime.clock });
+  }
+
+  async #readLater(): Promise<void> {
+    const bytes = this.#unmeasuredBytes;
+    const delayMs = bytes > 0 ? SETTLE_MS : SPACE_POLL_MS;
+    await new Promise<void>((resolve) => this.#runtime.clock.after(delayMs, resolve));
+    await this.#read(bytes);
+  }
+
+  /** Measures the store, which by now includes `bytes` of what was counted. */
+  async #read(bytes: number): Promise<void> {
+    const { clock } = this.#runtime;
+    try {
+      const usage = await this.#store.upkeep?.usage();
+      const who = { at: clock.now(), leader: this.#owner };
+      const closedAtBytes = usage && (await adjustAdmission(this.#store, usage, who));
+      this.#reading = usage && { ...usage, closedAtBytes };
+    } catch {
+      // The last reading stays. The owner's own calls report a store that does not answer.
+    }
+    this.#unmeasuredBytes -= bytes;
+    this.#staleAt = clock.monotonic() + (this.#reading ? READING_MS_MAX : WITHOUT_QUOTA_MS);
+  }
+}
+
+type Admit = (parts: readonly Part[]) => Promise<void> | undefined;
+
+class GuardedStore extends PassingStore {
+  readonly #admit: Admit;
+
+  constructor(below: Store, admit: Admit) {
+    super(below);
+    this.#admit = admit;
+  }
+
+  override commit(parts: readonly Part[]): Promise<PartResult[]> {
+    return this.#admit(parts)?.then(() => this.below.commit(parts)) ?? this.below.commit(parts);
+  }
+}
+
+function storedBytes(parts: readonly Part[]): number {
+  let bytes = 0;
+  for (const { writes } of parts) {
+    for (const write of writes) {
+      const valueBytes = write.op === "put" ? write.value.byteLength : 0;
+      bytes += WRITE_OVERHEAD_BYTES + write.key.length + valueBytes;
+    }
+  }
+  return bytes;
+}
+
+function hasPut({ writes }: Part): boolean {
+  return writes.some(({ op }) => op === "put");
+}
