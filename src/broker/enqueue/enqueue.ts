@@ -136,7 +136,7 @@ export async function joinById(
 /** The error for a task that was refused although neither its id nor its claim was taken. */
 export function nearlyFull(id: string): StoreNearlyFullError {
   return new StoreNearlyFullError(
-    `The store is nearly full, so task ${id} was not accepted. Running tasks can finish. ` +
+    `The store is nearly full, so task ${id} was not accepted. Accepted work goes first. ` +
       "Free space or raise the quota (etask doctor shows the usage), then try again.",
   );
 }

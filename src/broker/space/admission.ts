@@ -39,7 +39,7 @@ const OPEN_SHARE = 0.7;
  * the quota if that is less.
  */
 const FILE_RESERVE_BYTES = 3 * COMMIT_BYTES_MAX;
-const FILE_RESERVE_SHARE = 0.1;
+const FILE_RESERVE_SHARE = 0.05;
 
 /** Who has measured the store, and when by its clock. */
 export interface Measurer {

@@ -27,6 +27,8 @@ const FIRST_READING_MS_MAX = 1_000;
 const SETTLE_MS = 120;
 /** Small enough for several processes that write at once, each unseen by the others. */
 const UNMEASURED_SHARE_MAX = 1 / 16;
+/** After a long silence, others may have used all but this share of the quota. */
+const ASSUMED_FREE_SHARE = 0.05;
 /** What etcd stores with each put or deletion, besides key and value. */
 const WRITE_OVERHEAD_BYTES = 100;
 
@@ -40,6 +42,7 @@ export class SpaceGauge {
   #reading: SpaceReading | undefined;
   #isKnown: boolean;
   #unmeasuredBytes = 0;
+  #waitingCommits = 0;
   /** By the monotonic clock. */
   #staleAt = 0;
   #measuring: Promise<void> | undefined;
@@ -58,11 +61,18 @@ export class SpaceGauge {
     return this.#reading?.closedAtBytes !== undefined;
   }
 
-  /** Whether work of this stage may go on. False before the first measurement. */
+  /**
+   * Whether work of this stage may go on. False before the first measurement. A refusal causes
+   * another measurement, so a caller that waits only has to ask again.
+   */
   allows(stage: Stage, moreBytes = 0): boolean {
     const reading = this.#reading;
-    if (!reading) return this.#isKnown;
-    return reading.usedBytes + this.#unmeasuredBytes + moreBytes < bytesMaxOf(stage, reading);
+    const bytes = (reading?.usedBytes ?? 0) + this.#unmeasuredBytes + moreBytes;
+    // New work would only add to the commits that wait.
+    const mustYield = stage === "begin" && this.#waitingCommits > 0;
+    const hasSpace = reading ? bytes < bytesMaxOf(stage, reading) && !mustYield : this.#isKnown;
+    if (!hasSpace) void this.#measure();
+    return hasSpace;
   }
 
   /**
@@ -70,7 +80,9 @@ export class SpaceGauge {
    * `undefined` if there is nothing to wait for. Never rejects.
    */
   nextReading(): Promise<void> | undefined {
-    return this.isNearlyFull || !this.allows("queue") ? this.#measure() : this.#measuring;
+    return this.isNearlyFull || !this.allows("queue") || !this.allows("begin")
+      ? this.#measure()
+      : this.#measuring;
   }
 
   /** Resolves when there is a measurement that {@link allows} can use. */
@@ -84,6 +96,12 @@ export class SpaceGauge {
     return new GuardedStore(store, (parts) => this.#admit(parts, ends));
   }
 
+  /** Returns `store` with commits that are counted, but never wait. */
+  counting(store: Store): Store {
+    if (!this.#mayHaveQuota) return store;
+    return new GuardedStore(store, (parts) => void this.#count(storedBytes(parts)));
+  }
+
   /** Counts a commit, after a wait if it has to. Deletions never wait, since they free space. */
   #admit(parts: readonly Part[], ends: AbortSignal): Promise<void> | undefined {
     const bytes = storedBytes(parts);
@@ -95,7 +113,9 @@ export class SpaceGauge {
   }
 
   async #admitLater(bytes: number, ends: AbortSignal): Promise<void> {
+    this.#waitingCommits += 1;
     while (!this.#fits(bytes) && !ends.aborted) await within(this.#measure(), { signals: [ends] });
+    this.#waitingCommits -= 1;
     this.#count(bytes);
   }
 
@@ -105,8 +125,11 @@ export class SpaceGauge {
   }
 
   get #unmeasuredMax(): number {
-    const { quotaBytes = Number.POSITIVE_INFINITY, usedBytes = 0 } = this.#reading ?? {};
-    return UNMEASURED_SHARE_MAX * (quotaBytes - usedBytes);
+    if (!this.#reading) return Number.POSITIVE_INFINITY;
+    const { quotaBytes, usedBytes } = this.#reading;
+    const wasSilent = this.#runtime.clock.monotonic() >= this.#staleAt + READING_MS_MAX;
+    const assumedFree = wasSilent ? ASSUMED_FREE_SHARE * quotaBytes : quotaBytes;
+    return UNMEASURED_SHARE_MAX * Math.min(quotaBytes - usedBytes, assumedFree);
   }
 
   /** Measures well before the limit, so that commits seldom wait. */

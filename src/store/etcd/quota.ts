@@ -6,7 +6,8 @@
  * the source is returned so that a display can say so.
  *
  * The metrics are long, and a quota changes only with a restart of the server: so they are read
- * once per {@link KNOWN_MS}, and after a failure once per {@link UNKNOWN_MS}.
+ * once per {@link KNOWN_MS}. After a failure, and while the server is half full, so that an operator
+ * may raise its quota, they are read once per {@link UNKNOWN_MS}.
  */
 
 import type { TlsFiles } from "../../base/security/tls-files.ts";
@@ -36,8 +37,11 @@ export class QuotaReader {
   readonly #tls: TlsFiles | undefined;
   /** The quota in the store URL, if it has one. */
   readonly #configuredBytes: number | undefined;
-  /** The result of the last read of each server's metrics, and when it expires. */
-  readonly #cache = new Map<Endpoint, { readonly quota: Quota; readonly until: number }>();
+  /** The result of the last read of each server's metrics. */
+  readonly #cache = new Map<
+    Endpoint,
+    { readonly quota: Promise<Quota>; readonly readAt: number }
+  >();
 
   constructor(options: { clock: Clock; tls: TlsFiles | undefined; given: number | undefined }) {
     this.#clock = options.clock;
@@ -46,20 +50,25 @@ export class QuotaReader {
   }
 
   /** The quota of a server. `reported` is from its status, and 0 before 3.6. Never rejects. */
-  async of(endpoint: Endpoint, reported: number): Promise<Quota> {
+  async of(endpoint: Endpoint, reported: number, usedBytes = 0): Promise<Quota> {
     if (this.#configuredBytes !== undefined) return { bytes: this.#configuredBytes, source: "url" };
     if (reported !== 0) return fromServer(reported);
     const now = this.#clock.monotonic();
     const known = this.#cache.get(endpoint);
-    if (known && known.until > now) return known.quota;
+    if (known && known.readAt + KNOWN_MS > now) {
+      const quota = await known.quota;
+      const mayChange = quota.source === "assumed" || usedBytes > (quota.bytes ?? Infinity) / 2;
+      if (!mayChange || known.readAt + UNKNOWN_MS > now) return quota;
+    }
+    const quota = this.#read(endpoint);
+    this.#cache.set(endpoint, { quota, readAt: now });
+    return quota;
+  }
+
+  async #read(endpoint: Endpoint): Promise<Quota> {
     const metrics = await readMetrics(endpoint, this.#tls).catch(() => undefined);
     const bytes = metrics?.number(QUOTA_METRIC);
-    const quota = bytes === undefined ? ASSUMED : fromServer(bytes);
-    this.#cache.set(endpoint, {
-      quota,
-      until: now + (bytes === undefined ? UNKNOWN_MS : KNOWN_MS),
-    });
-    return quota;
+    return bytes === undefined ? ASSUMED : fromServer(bytes);
   }
 }
 

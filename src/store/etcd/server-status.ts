@@ -69,7 +69,7 @@ export class ServerStatusReader {
   /** Usage of the server; `undefined` if it has no quota. @throws like {@link ask} */
   async usage(endpoint: Endpoint): Promise<StoreUsage | undefined> {
     const { dbSize: fileBytes, dbSizeInUse, dbSizeQuota } = await this.ask(endpoint);
-    const { bytes } = await this.#quotas.of(endpoint, dbSizeQuota);
+    const { bytes } = await this.#quotas.of(endpoint, dbSizeQuota, dbSizeInUse);
     return bytes === undefined
       ? undefined
       : { usedBytes: dbSizeInUse, fileBytes, quotaBytes: bytes };

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
-import { del, type Part, put } from "../../../src/store/part.ts";
+import { type Part, put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -338,7 +338,7 @@ test("map inputs: they may be what other steps come to", async () => {
   expect(await world.drive((await flow.delay(undefined)).result())).toEqual([2, 1]);
 });
 
-test("map inputs: none is lost while the store accepts no new tasks", async () => {
+test("map inputs: all get their tasks while the store accepts no new ones", async () => {
   await using world = createWorld();
   const rows = table(world, 6);
   const flow = defineTask({
@@ -352,9 +352,6 @@ test("map inputs: none is lost while the store accepts no new tasks", async () =
   const task = await flow.delay(undefined);
   await world.store.commit([{ guards: [], writes: [put(ADMISSION_KEY, Buffer.from("{}"))] }]);
   await app.createWorker().start();
-  await world.until(async () => (await app.tasks.get(task.id))?.state === "scheduled");
-  await world.store.commit([{ guards: [], writes: [del(ADMISSION_KEY)] }]);
-  app.createBeat().start();
   expect(await world.drive(task.result())).toBe(6);
   expect(rows.done.toSorted((a, b) => a - b)).toEqual([...Array(6).keys()]);
 });

@@ -6,7 +6,7 @@ import { cancelOrphan } from "../../../src/broker/moves/cancel.ts";
 import { terminateBelow, terminatePart } from "../../../src/broker/moves/terminate.ts";
 import { again, defineSignal, defineTask, FinalError } from "../../../src/index.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
-import { del, type Part, put } from "../../../src/store/part.ts";
+import { type Part, put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { Entry, Store } from "../../../src/store/store.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
@@ -456,16 +456,11 @@ test("a next step does not overwrite a task that has taken its id", async () => 
   expect(await app.tasks.get("w/second")).toMatchObject({ input: 41, queue: "elsewhere" });
 });
 
-test("a next step waits while the store is too full for new tasks", async () => {
+test("a next step is created although the store is too full for new tasks", async () => {
   await using world = createWorld();
   const { app, held } = await holdNextStep(world);
   await world.store.commit([{ guards: [], writes: [put(ADMISSION_KEY, Buffer.from("{}"))] }]);
   await held.release();
-  await world.clock.advance("1s");
-  expect(await app.tasks.get("w/first")).toMatchObject({ state: "succeeded" });
-  expect(await app.tasks.get("w/second")).toBeUndefined();
-  await world.store.commit([{ guards: [], writes: [del(ADMISSION_KEY)] }]);
-  app.createBeat().start();
   expect(await endOf(world, app, "w")).toMatchObject({ state: "succeeded", result: 2 });
 });
 

@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { channel } from "node:diagnostics_channel";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
@@ -7,7 +8,7 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { runCompactor } from "../../../src/beat/compactor.ts";
 import { runSpaceWatch } from "../../../src/beat/space.ts";
-import { runSweeper } from "../../../src/beat/sweeper.ts";
+import { runSweeper, runWorkflowSweeper } from "../../../src/beat/sweeper.ts";
 import { openEtcdStore } from "../../../src/store/etcd/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import { del, put } from "../../../src/store/part.ts";
@@ -185,3 +186,47 @@ for (const line of ETCD_LINES) {
     await Promise.all([space, sweeper, compactor]);
   });
 }
+
+test.each(["plain tasks", "steps", "children"])(
+  "a backlog of %s that needs more than the quota ends without NOSPACE",
+  async (kind) => {
+    // One batch of a compaction copies its pages, so it is scaled down with the quota.
+    const flags = ["--experimental-compaction-batch-limit=100"];
+    await using server = await startEtcd({ quotaBytes: 32 * MIB, flags });
+    const part = () => randomBytes(30_000).toString("hex");
+    const child = defineTask({ name: "child", run: part });
+    let ended = 0;
+    const job = defineTask({
+      name: "job",
+      retention: "1s",
+      async run(_: number, ctx) {
+        for (const as of ["load", "render", "store"]) {
+          if (kind === "steps") await ctx.step(as, part);
+          if (kind === "children") await ctx.run(child, undefined, { as });
+        }
+        ended += 1;
+        return kind === "plain tasks" ? [part(), part(), part()] : undefined;
+      },
+    });
+    await using app = await createApp({ store: server.url, tasks: [job, child], beat: false });
+    await using store = await openStore(server.url);
+    await job.delayMany(Array.from({ length: 250 }, (_, index) => index));
+    const closed = nextEvent("etask:store:space", ({ accepting }) => !accepting);
+    await app.createWorker({ concurrency: 4 }).start();
+    await closed;
+    const isHeld = async () => (await app.workers.list()).items[0]?.obstacle?.code === "no-space";
+    await expect.poll(isHeld, { timeout: HANG_MS }).toBe(true);
+
+    const ending = new AbortController();
+    const beat = { clock: createFastClock(20), random: systemRandom, store };
+    const options = { compactionMs: 180_000 };
+    const loops = [runSweeper, runWorkflowSweeper, runCompactor].map((run) =>
+      runLoop(run.name, beat, ending.signal, (ends) => run({ ...beat, options }, ends)),
+    );
+    await expect.poll(() => ended, { timeout: HANG_MS }).toBe(250);
+    ending.abort();
+    await Promise.all(loops);
+    await using driver = await openEtcdStore(optionsOf(server.url));
+    expect(await driver.status()).toMatchObject([{ alarms: [] }]);
+  },
+);

@@ -7,7 +7,6 @@ import type { RangeOptions, WatchOptions } from "../../../src/store/store.ts";
 import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { ADMISSION_KEY } from "../../../src/task/keys/keyspace.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
 import { noteEvents } from "../../support/events.ts";
@@ -288,30 +287,6 @@ test("regressions: a replay that fails early reports no step as renamed", async 
   await world.drive(handle.result());
   expect(calls).toBe(3);
   expect(renamed.seen).toEqual([]);
-});
-
-test("regressions: a full store does not make a workflow miss a deadline or a next step", async () => {
-  await using world = createWorld();
-  const step = defineTask({ name: "step", run: () => 1 });
-  const flow = defineTask({
-    name: "flow",
-    run: async (_: undefined, ctx) => {
-      await ctx.waitFor(defineSignal("go"));
-      const second = ctx.run(step, ctx.run(step, undefined, { as: "first" }) as never);
-      return Promise.race([second, ctx.sleep("limit", "2s").then(() => "late")]);
-    },
-  });
-  const app = await world.app([flow, step]);
-  await app.createWorker({ awake: 0 }).start();
-  const handle = await flow.delay(undefined, { id: "f" });
-  await world.store.commit([{ guards: [], writes: [put(ADMISSION_KEY, Buffer.from("{}"))] }]);
-  await app.tasks.signal("f", "go");
-  await world.until(async () => (await handle.state()).waitsFor?.includes("room") === true);
-  const state = await world.store.get("task/f#state");
-  expect(state && decodeState(state.value).asleep?.next).toBeUndefined();
-  const since = world.clock.now();
-  expect(await world.drive(handle.result())).toBe("late");
-  expect(world.clock.now() - since).toBeLessThan(3_000);
 });
 
 test("regressions: an attempt that has lost its task does not hear that its step is cancelled", async () => {
