@@ -45,6 +45,8 @@ export class SpaceGauge {
   #waitingCommits = 0;
   /** By the monotonic clock. */
   #staleAt = 0;
+  /** The reading is from before a time without writes. */
+  #wasSilent = false;
   #measuring: Promise<void> | undefined;
 
   /** `owner` names the worker or Beat. */
@@ -127,16 +129,16 @@ export class SpaceGauge {
   get #unmeasuredMax(): number {
     if (!this.#reading) return Number.POSITIVE_INFINITY;
     const { quotaBytes, usedBytes } = this.#reading;
-    const wasSilent = this.#runtime.clock.monotonic() >= this.#staleAt + READING_MS_MAX;
-    const assumedFree = wasSilent ? ASSUMED_FREE_SHARE * quotaBytes : quotaBytes;
+    const assumedFree = this.#wasSilent ? ASSUMED_FREE_SHARE * quotaBytes : quotaBytes;
     return UNMEASURED_SHARE_MAX * Math.min(quotaBytes - usedBytes, assumedFree);
   }
 
   /** Measures well before the limit, so that commits seldom wait. */
   #count(bytes: number): void {
     this.#unmeasuredBytes += bytes;
-    const isStale = this.#runtime.clock.monotonic() >= this.#staleAt;
-    if (isStale || this.#unmeasuredBytes > this.#unmeasuredMax / 4) void this.#measure();
+    const staleForMs = this.#runtime.clock.monotonic() - this.#staleAt;
+    if (staleForMs > READING_MS_MAX && !this.#measuring) this.#wasSilent = true;
+    if (staleForMs >= 0 || this.#unmeasuredBytes > this.#unmeasuredMax / 4) void this.#measure();
   }
 
   #measure(): Promise<void> {
@@ -170,6 +172,7 @@ export class SpaceGauge {
       // The last reading stays. The owner's own calls report a store that does not answer.
     }
     this.#unmeasuredBytes -= bytes;
+    this.#wasSilent = false;
     this.#staleAt = clock.monotonic() + (this.#reading ? READING_MS_MAX : WITHOUT_QUOTA_MS);
   }
 }
