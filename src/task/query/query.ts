@@ -6,8 +6,10 @@
  *
  * A page ends when it is full, has too many bytes, or has used up its budget of reads, which is
  * counted in keys (`KEYS_READ_MAX`). So a page may be short or even empty, and still have a cursor.
+ * Only {@link queryUntilFull} renews that budget, for a bounded time.
  */
 
+import { nextTurn } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import { readInBatches } from "../../store/bounded-reads.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -35,6 +37,8 @@ const INDEXES: Readonly<Record<TaskOrder, (listing: Listing) => Slices>> = {
 const KEYS_PER_READ = 20;
 /** The smallest batch of tasks that is checked at once. A page with more space checks more. */
 const CHECKED_MIN = 16;
+/** After this long, {@link queryUntilFull} no longer renews its budget of reads. */
+const READ_ON_MS = 2_000;
 
 /** The orders in which tasks can be listed. */
 export type TaskOrder = "id" | "latest" | StateOrder;
@@ -60,6 +64,27 @@ export function pagingOf(options: {
 /** Returns a page of matching tasks. A task that changes meanwhile is judged in its new state. */
 export function queryTasks(query: Query): Promise<QueryPage> {
   return queryIndex(query, (listed, store) => matchOf({ store, fits: query.fits }, listed));
+}
+
+/**
+ * Like {@link queryTasks}, but reads on until the page is full, the list ends, or `READ_ON_MS` have
+ * passed. The revision is that of the first read, so a watch after it misses no change.
+ */
+export async function queryUntilFull(query: Query): Promise<QueryPage> {
+  const { clock, fits } = query;
+  const deadline = clock.monotonic() + READ_ON_MS;
+  const page = emptyPage<TaskView>(query);
+  const readFrom = (cursor: string | undefined) =>
+    fillPage(page, { ...query, cursor }, (listed, store) => matchOf({ store, fits }, listed));
+  let found = await readFrom(query.cursor);
+  const { revision } = found;
+  while (found.cursor !== undefined && !isFull(page) && clock.monotonic() < deadline) {
+    // An embedded store answers without a turn of the event loop, which other work needs.
+    await nextTurn(clock);
+    page.keysSpent = 0;
+    found = await readFrom(found.cursor);
+  }
+  return { ...found, revision };
 }
 
 /**
@@ -93,12 +118,21 @@ function slicesOf(query: Query): Slices {
 type PickItem<Item> = (task: Listed, store: Store) => Promise<Item | undefined> | Item | undefined;
 
 /** Fills a page. Each task that the index has not read itself is charged as `cost` keys. */
-export async function queryIndex<Item>(
+export function queryIndex<Item>(
+  query: Query,
+  pick: PickItem<Item>,
+  cost?: number,
+): Promise<QueryPage<Item>> {
+  return fillPage(emptyPage(query), query, pick, cost);
+}
+
+/** Adds the tasks after the query's cursor to `page`, within one budget of reads. */
+async function fillPage<Item>(
+  page: PageSoFar<Item>,
   query: Query,
   pick: PickItem<Item>,
   cost: number = KEYS_PER_READ,
 ): Promise<QueryPage<Item>> {
-  const page: PageSoFar<Item> = { items: [], limit: query.limit, bytes: 0, keysSpent: 0 };
   const { items } = page;
   let revision: Revision | undefined;
   for await (const slice of slicesOf(query)) {
@@ -123,6 +157,10 @@ interface PageSoFar<Item> {
   readonly limit: number;
   bytes: number;
   keysSpent: number;
+}
+
+function emptyPage<Item>({ limit }: Query): PageSoFar<Item> {
+  return { items: [], limit, bytes: 0, keysSpent: 0 };
 }
 
 function isFull({ items, limit, bytes }: PageSoFar<unknown>): boolean {

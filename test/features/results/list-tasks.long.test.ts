@@ -75,7 +75,7 @@ test("list: with latest every task comes once, the newest first, whatever the id
   }
 });
 
-test("list: with latest a call that read its share without a find says how to go on", async () => {
+test("list: with latest a read that used its share without a find says how to go on", async () => {
   await using world = createWorld();
   const task = echo();
   const app = await world.app([task]);
@@ -87,9 +87,10 @@ test("list: with latest a call that read its share without a find says how to go
     await makeLarge(world, ids);
   }
   await world.clock.advance(1_000);
-  const pages = await pagesOf(app, { queue: "rare" });
-  expect(pages[0]).toMatchObject({ tasks: [], cursor: expect.any(String) });
-  expect(idsIn(pages)).toEqual([first.id]);
+  const { items, cursor = "" } = await app.tasks.sample({ latest: true, queue: "rare" });
+  expect(items).toEqual([]);
+  expect(idsIn(await pagesOf(app, { queue: "rare", cursor }))).toEqual([first.id]);
+  expect(cursor).not.toBe("");
 });
 
 test("list: with latest, of too many chosen ids the last ones are known from the history", async () => {

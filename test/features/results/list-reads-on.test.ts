@@ -1,0 +1,116 @@
+/** A list reads on until its page is full, the list ends, or 2 s have passed. */
+import { expect, test } from "vitest";
+import { Queue } from "../../../src/bullmq/index.ts";
+import { defineTask } from "../../../src/index.ts";
+import { put } from "../../../src/store/part.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
+import type { KeyRange } from "../../../src/store/range.ts";
+import type { RangeOptions } from "../../../src/store/store.ts";
+import { KEYS_READ_MAX } from "../../../src/task/read/read-tasks.ts";
+import { holdStore } from "../../support/held-store.ts";
+import { createWorld, type World } from "../../support/world.ts";
+
+const PADDING_KEYS = 30;
+/** So many tasks take more than two budgets of reads. */
+const SMS_COUNT = 1_500;
+
+class CountingStore extends PassingStore {
+  keys = 0;
+  afterRead = async (): Promise<unknown> => undefined;
+
+  override async range(range: KeyRange, options?: RangeOptions) {
+    const page = await super.range(range, options);
+    this.keys += page.entries.length;
+    await this.afterRead();
+    return page;
+  }
+}
+
+/** Adds keys to tasks, which makes them costly to list. */
+function pad({ storage }: World, ids: readonly string[]): void {
+  for (const id of ids) {
+    const keys = Array.from({ length: PADDING_KEYS }, (_, n) => `task/${id}#note-${n}`);
+    storage.commit([{ guards: [], writes: keys.map((key) => put(key, new Uint8Array())) }]);
+  }
+}
+
+/** Three `disk` tasks, then many messages, then three more. */
+async function setUp(world: World) {
+  const held = holdStore(CountingStore);
+  const disk = defineTask({ name: "disk", run: (_: number) => {} });
+  const sms = defineTask({ name: "sms", run: (_: number) => {} });
+  const app = await world.app([disk, sms], { decorate: held.decorate });
+  const enqueue = async (task: typeof disk, count: number) => {
+    const handles = await task.delayMany(Array(count).fill(0));
+    await world.clock.advance(1_000);
+    return handles.map(({ id }) => id);
+  };
+  const disks = await enqueue(disk, 3);
+  for (let count = 0; count < SMS_COUNT; count += 100) {
+    pad(world, await enqueue(sms, 100));
+  }
+  disks.push(...(await enqueue(disk, 3)));
+  return { app, disks, store: held.store };
+}
+
+const idsOf = ({ items }: { items: readonly { id: string }[] }) => items.map(({ id }) => id);
+
+test.each([false, true])(
+  "list: reads on to a full page or the end (latest: %s)",
+  async (latest) => {
+    await using world = createWorld();
+    const { app, disks } = await setUp(world);
+    const inOrder = latest ? disks.toSorted().reverse() : disks.toSorted();
+    const all = await app.tasks.list({ name: "disk", latest });
+    expect([idsOf(all), all.cursor]).toEqual([inOrder, undefined]);
+    const full = await app.tasks.list({ name: "disk", latest, limit: 4 });
+    const rest = await app.tasks.list({ name: "disk", latest, cursor: full.cursor as string });
+    expect([idsOf(full), idsOf(rest)]).toEqual([inOrder.slice(0, 4), inOrder.slice(4)]);
+  },
+);
+
+test("list: ends after 2 s with a cursor, and a sample after one budget of reads", async () => {
+  await using world = createWorld();
+  const { app, disks, store } = await setUp(world);
+  store.keys = 0;
+  expect(idsOf(await app.tasks.sample({ name: "disk" }))).toHaveLength(3);
+  expect(store.keys).toBeLessThan(1.2 * KEYS_READ_MAX);
+  store.keys = 0;
+  store.afterRead = () => world.clock.advance(200);
+  const first = await app.tasks.list({ name: "disk" });
+  expect(store.keys).toBeLessThan(1.2 * KEYS_READ_MAX);
+  store.afterRead = async () => {};
+  const rest = await app.tasks.list({ name: "disk", cursor: first.cursor as string });
+  expect([...idsOf(first), ...idsOf(rest)]).toEqual(disks.toSorted());
+});
+
+test("list: has the revision of its first read, so that a watch misses no change", async () => {
+  await using world = createWorld();
+  const { app, disks, store } = await setUp(world);
+  store.keys = 0;
+  store.afterRead = async () => {
+    if (store.keys < KEYS_READ_MAX / 2) return;
+    store.afterRead = async () => {};
+    await app.tasks.cancel(disks[0] as string);
+  };
+  const { items, revision } = await app.tasks.list({ name: "disk" });
+  expect(items.map(({ state }) => state)).toEqual(Array(6).fill("pending"));
+  expect((await app.tasks.get(disks[0] as string))?.revision).toBeGreaterThan(revision);
+});
+
+test("list: the job counts of etask/bullmq, which are polled, do not read on", async () => {
+  await using world = createWorld();
+  const held = holdStore(CountingStore);
+  const app = await world.app([], { decorate: held.decorate });
+  const queue = new Queue("mail", { app });
+  await queue.addBulk(Array(SMS_COUNT).fill({ name: "sms", data: 0 }));
+  for (let cursor: string | undefined, page = 0; page < 2; page += 1) {
+    const found = await app.tasks.list({ limit: 1_000, ...(cursor && { cursor }) });
+    pad(world, idsOf(found));
+    cursor = found.cursor;
+  }
+  held.store.keys = 0;
+  expect(await queue.getJobCounts("waiting")).toMatchObject({ waiting: SMS_COUNT });
+  expect(held.store.keys).toBeLessThan(1.3 * KEYS_READ_MAX);
+  await queue.close();
+});
