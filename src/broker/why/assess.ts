@@ -5,7 +5,7 @@
  */
 import type { TaskView } from "../../task/read/view.ts";
 import type { RedactTask, WhyReason } from "./reason.ts";
-import { GRACE_MS, RULES } from "./rules.ts";
+import { isBroken, isReportedSoon, RULES } from "./rules.ts";
 import type { ProblemSeverity, ProblemSubject } from "./statement.ts";
 
 /**
@@ -33,10 +33,8 @@ function subjectOf({ code, limit }: WhyReason, redacted: TaskView): ProblemSubje
   return typeof node === "string" ? { kind: "node", name: node } : undefined;
 }
 
-function severityOf({ code, stalled }: WhyReason): ProblemSeverity | undefined {
-  const rule = RULES[code];
-  if (stalled || rule?.isError || code === "failed" || code === "outcome-unknown") return "high";
-  // A reason that is reported only after more than the grace period, such as a backlog, is normal
-  // at first, and so has no severity.
-  return rule && rule.afterMs <= GRACE_MS ? "medium" : undefined;
+function severityOf(reason: WhyReason): ProblemSeverity | undefined {
+  const { code } = reason;
+  if (isBroken(reason) || code === "failed" || code === "outcome-unknown") return "high";
+  return isReportedSoon(reason) ? "medium" : undefined;
 }

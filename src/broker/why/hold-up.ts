@@ -28,7 +28,7 @@ import { readQueueSettings } from "../queues/queue-settings.ts";
 import type { WorkView } from "../queues/work-view.ts";
 import { holdersOf } from "./limit-holders.ts";
 import { because, type RedactTask, type WhyCode, type WhyReason, withError } from "./reason.ts";
-import { GRACE_MS, RULES } from "./rules.ts";
+import { GRACE_MS, isBroken } from "./rules.ts";
 import { allowanceOf } from "./too-long.ts";
 import { isPostponedOften, longUnavailableNodes, whyPostponedCall } from "./why-postponed-call.ts";
 import { whyScheduled } from "./why-scheduled.ts";
@@ -155,7 +155,7 @@ export class HoldUpSearch {
     const { asleep } = task.state ?? {};
     if (asleep && !asleep.failing) return this.amongSteps(task, depth);
     const view = this.#redact(viewOf(task));
-    const [reason] = await whyScheduled(this.#store, this.#now, task, view, async () => undefined);
+    const [reason] = await whyScheduled(this.#store, this.#now, task, view);
     if (!reason) return undefined;
     if (isBroken(reason)) return { task, reason, blocks: true };
     if (NO_NODE.includes(reason.code)) return this.#holdUpWithoutNode(task, reason);
@@ -220,11 +220,6 @@ export class HoldUpSearch {
     this.#nodes ??= await listNodes(this.#store);
     return this.#nodes;
   }
-}
-
-/** Whether a reason describes a wait that will not end unless somebody acts. */
-function isBroken({ code, stalled }: WhyReason): boolean {
-  return Boolean(stalled || RULES[code]?.isError);
 }
 
 /**

@@ -12,23 +12,21 @@ import { isUndoing } from "../../task/records/current.ts";
 import { untilStopped } from "../moves/defer.ts";
 import { type Awaited, OPEN_MAX, readAwaited } from "../retry/deferral.ts";
 import { because, type WhyReason, withoutStep, withStepOf } from "./reason.ts";
+import type { StepSearch } from "./step-search.ts";
 import { whyZombie } from "./why-zombie.ts";
-
-/** Explains the state of a workflow's child task. */
-export type ExplainChild = (step: StoredTask) => Promise<WhyReason | undefined>;
 
 /** Names what a deferred task waits for. */
 export async function whyDeferred(
   store: Store,
   task: StoredTask,
   { dueAt }: TaskView,
-  explainChild: ExplainChild,
+  search: StepSearch | undefined,
 ): Promise<WhyReason> {
   const awaited = await readAwaited(store, task);
   const due = dueAt ? `, but not before ${dueAt.toISOString()}` : "";
   switch (awaited.is) {
     case "steps":
-      return whyOpenSteps(awaited.steps, due, explainChild);
+      return whyOpenSteps(awaited.steps, due, search);
     case "hooks":
       return whyHooks(awaited);
     case "replaced": {
@@ -46,12 +44,12 @@ export async function whyDeferred(
 }
 
 /** Lists the open tasks of the earlier run, and explains one: preferably one that is active. */
-async function whyOpenSteps(open: readonly StoredTask[], due: string, explainChild: ExplainChild) {
+async function whyOpenSteps(open: readonly StoredTask[], due: string, search?: StepSearch) {
   const active = open.find(({ state }) => state?.state === "running" || isUndoing(state));
   const step = active ?? (open[0] as StoredTask);
   const ids = [...new Set([step, ...open])].map(({ id }) => id);
   const names = ids.length < OPEN_MAX ? firstFew(ids, 5) : `${step.id} and many others`;
-  const why = isUndoing(step.state) ? await explainChild(step) : undefined;
+  const why = isUndoing(step.state) ? await search?.explain(step) : undefined;
   const doing = why ? `is undoing its steps. ${withoutStep(why).text}` : "is being cancelled";
   const text =
     `It starts when these tasks of its earlier run have ended${due}: ${names}. ` +

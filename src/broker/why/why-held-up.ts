@@ -6,7 +6,7 @@
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { HoldUp, HoldUpSearch } from "./hold-up.ts";
 import { type WhyReason, withDetails, withoutStep, withRemedy, withStepOf } from "./reason.ts";
-import { quotesReason } from "./why-scheduled.ts";
+import { quotesReason } from "./why-steps.ts";
 
 /** Adds its hold-up to each reason that has one, unless the reason's text already quotes it. */
 export async function withHoldUps(

@@ -24,9 +24,11 @@ import { isReclaimed } from "../moves/rescue-grace.ts";
 import { template } from "./changes.ts";
 import { because, type RedactTask, type WhyReason, withDetails, withStep } from "./reason.ts";
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
+import type { StepSearch } from "./step-search.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 import { whyAtNode } from "./why-at-node.ts";
-import { BLOCKED, whySteps } from "./why-scheduled.ts";
+import { BLOCKED } from "./why-scheduled.ts";
+import { whyChildren, whySteps, withChildren } from "./why-steps.ts";
 
 /**
  * While a step waits for its database, it stores a new error at most this long after the end of its
@@ -57,6 +59,7 @@ export async function whyRunning(
   now: number,
   task: StoredTask,
   redact: RedactTask,
+  search: StepSearch,
 ): Promise<readonly WhyReason[]> {
   const refusal = await readRefusal(store, now, task);
   const redacted = redact({ ...viewOf(task), ...(refusal && { error: refusal.error }) });
@@ -98,7 +101,12 @@ export async function whyRunning(
   } else if (hasWorker && summary.steps) {
     const reason = await whySteps(store, now, id, summary);
     const failed = summary.steps.failing ? ". Its last try failed" : "";
-    reasons.push({ ...reason, text: reason.text + failed });
+    const own = { ...reason, text: reason.text + failed };
+    reasons.push(withChildren(own, task, await search.childrenOf(task)));
+  } else if (hasWorker) {
+    // A handler that waits in memory for a child task does not record that.
+    const reason = whyChildren(task, await search.childrenOf(task));
+    if (reason) reasons.push(reason);
   }
   if (hasWorker) {
     const since = state?.takenAt === undefined ? "" : ` for ${ageText(now - state.takenAt)}`;

@@ -37,6 +37,7 @@ import {
   withDetails,
   withStep,
 } from "./reason.ts";
+import { StepSearch } from "./step-search.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
@@ -51,8 +52,6 @@ import { whyUndoBlocked } from "./why-undo-blocked.ts";
 import { whyUnread } from "./why-unread.ts";
 import { whyWaiting } from "./why-waiting.ts";
 
-/** How many levels of nested child tasks are explained. */
-const DEPTH_MAX = 5;
 /** Most rounds of reads; after that, the answer may be out of date. */
 const READS_MAX = 5;
 
@@ -131,7 +130,11 @@ export async function reasonsOf(
   task: StoredTask,
   redact: RedactTask,
 ): Promise<readonly WhyReason[]> {
-  const reasons = await ownReasons(store, now, task, redact);
+  const search: StepSearch = new StepSearch(store, async (step) => [
+    ...(await ownReasons(store, now, step, redact, search)),
+    ...(await whyNoWorker(store, step)),
+  ]);
+  const reasons = await ownReasons(store, now, task, redact, search);
   return withHoldUps(new HoldUpSearch(store, now, redact), task, reasons);
 }
 
@@ -141,7 +144,7 @@ async function ownReasons(
   now: number,
   task: StoredTask,
   redact: RedactTask,
-  depth = 0,
+  search: StepSearch,
 ): Promise<readonly WhyReason[]> {
   const redacted = redact(viewOf(task));
   const { state } = currentState(task.spec, task.state);
@@ -152,13 +155,9 @@ async function ownReasons(
     case "pending":
       return whyWaiting(store, now, task);
     case "scheduled":
-      return whyScheduled(store, now, task, redacted, async (step) => {
-        if (depth === DEPTH_MAX) return undefined;
-        const [first] = await ownReasons(store, now, step, redact, depth + 1);
-        return first;
-      });
+      return whyScheduled(store, now, task, redacted, search);
     case "running":
-      return whyRunning(store, now, task, redact);
+      return whyRunning(store, now, task, redact, search);
     default:
       return [whyEnded(now, task, redacted), ...(await whyAtNode(store, now, task, redacted))];
   }

@@ -96,3 +96,13 @@ export function stepOfTask(own: string, steps: Pick<ReadonlySet<string>, "has">)
 export function isTaskOfRun({ id, parent }: SpecRecord): boolean {
   return parent !== undefined && !INDEX_IN_MAP.test(id);
 }
+
+/** The name of the task at `index` in a map. Names sort by index. */
+export function mapChildName(name: string, index: number): string {
+  return `${name}.${String(index).padStart(5, "0")}`;
+}
+
+/** The key of the map that has started a child task, given the last segment of the child's id. */
+export function mapKeyIn(own: string): string | undefined {
+  return INDEX_IN_MAP.test(own) ? own.replace(INDEX_IN_MAP, "") : undefined;
+}

@@ -150,7 +150,7 @@ test("held up: a stuck key is found behind an older line that moves", async () =
   await world.drive(rollout.delay(["a1", "a2", "b1", "b2"], { id: "r" }));
   await scene.pass(100_000);
 
-  expect((await scene.why("r")).text).toMatch(/It is held up by task r\/.*s3cret/);
+  expect((await scene.why("r")).text).toMatch(/step renew\.00002, which is waiting .*s3cret/);
   const limit = (await scene.found()).find(({ code }) => code === "limit");
   expect(limit?.reason).toMatchObject({ stalled: true, limit: { name: "rack", key: "b" } });
 });

@@ -16,16 +16,12 @@ import { readTasks } from "../../../task/read/read-tasks.ts";
 import { joinTask, type StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState } from "../../../task/records/current.ts";
 import { atFirstEnd } from "../../../task/steps/first-end.ts";
+import { mapChildName } from "../../../task/steps/forgotten-steps.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";
 import type { Engine } from "../engine/step.ts";
 import { failureOfChild } from "../kinds/child-failures.ts";
 import { type ChunkItem, failureIn, readItems } from "./chunk-items.ts";
-
-/** The name of the task at `index` in a map. Names sort by index. */
-export function mapChildName(name: string, index: number): string {
-  return `${name}.${String(index).padStart(5, "0")}`;
-}
 
 /** The name of an input of a map's task: `row.00012[3]`, or `row.00012` for its only one. */
 export function nameOfInput({ id, spec: { chunk, input } }: StoredTask, index: number): string {

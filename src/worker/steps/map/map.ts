@@ -33,6 +33,7 @@ import type { RegisteredTask } from "../../../task/define/task.ts";
 import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { hasHolders } from "../../../task/records/limit-record.ts";
+import { mapChildName } from "../../../task/steps/forgotten-steps.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
 import type { StepFields } from "../engine/journal.ts";
@@ -49,7 +50,7 @@ import { StepTries } from "../kinds/tries.ts";
 import { requireNoPublishedHook } from "./chunk-hook.ts";
 import { countOf, type GivenInputs, takeInputs } from "./given-inputs.ts";
 import { MAP_TASKS_MAX, MapInputs, tooManyTasks } from "./map-inputs.ts";
-import { indexInMap, MapResults, mapChildName } from "./map-results.ts";
+import { indexInMap, MapResults } from "./map-results.ts";
 import { MapTasks, type OpenTask } from "./map-tasks.ts";
 
 /** Most tasks that are prepared at once. */
