@@ -191,6 +191,8 @@ export interface TaskAnswer extends ShownMoment, ShownProgress {
   /** Whether the server's `redact` has changed the input, which then cannot be replaced. */
   readonly inputRedacted?: boolean;
   readonly why: Arrived<TaskWhy>;
+  /** The percentages of the steps in its `waitsFor`. A nested step is named as `disk › format`. */
+  readonly stepPercents?: readonly { readonly step: string; readonly percent: number }[];
   /** Whether it may have steps; get them with `tree`. */
   readonly hasSteps: boolean;
   /** Who has done what; absent if nothing is recorded. */

@@ -8,6 +8,7 @@ import { linkTo, past } from "../state.ts";
 
 type Task = TaskAnswer["task"];
 type Reason = TaskAnswer["why"]["reasons"][number];
+type StepPercents = NonNullable<TaskAnswer["stepPercents"]>;
 
 const LATE_RESULT_LENGTH_MAX = 500;
 const ON_THE_PAGE = /^etask tasks (?:get|tree|log|retry|signal) (\S+)/;
@@ -17,11 +18,13 @@ export function Summary({
   of: task,
   step,
   percent,
+  stepPercents = [],
   why: { reasons },
 }: {
   readonly of: Task;
   readonly step: string | undefined;
   readonly percent: number | undefined;
+  readonly stepPercents: TaskAnswer["stepPercents"];
   readonly why: TaskAnswer["why"];
 }) {
   const [first] = reasons;
@@ -45,7 +48,7 @@ export function Summary({
             </p>
           ),
       )}
-      <Facts of={factsOf(task, step, percent)} />
+      <Facts of={factsOf(task, step, percent, stepPercents)} />
       {reasons.map((reason) => (
         <div key={reason.text} class="advice">
           {sentencesOf(reason, reason === first).map((text) => (
@@ -79,7 +82,12 @@ function isOnThisPage(reason: Reason, { id }: Task): boolean {
   return subject === id && !buttonOf(reason);
 }
 
-function factsOf(task: Task, step: string | undefined, percent: number | undefined) {
+function factsOf(
+  task: Task,
+  step: string | undefined,
+  percent: number | undefined,
+  stepPercents: StepPercents,
+) {
   const { finishedAt, lateResult } = task;
   // An open task may still have the error of an earlier attempt, on another node.
   const error = finishedAt || task.stopping ? task.error : undefined;
@@ -91,12 +99,20 @@ function factsOf(task: Task, step: string | undefined, percent: number | undefin
     "exit code": error?.exitCode,
     signal: error?.signal,
     [finishedAt ? "last progress" : "progress"]: progressOf(task, percent),
+    ...Object.fromEntries(stepPercents.map(stepFact)),
     begins: task.atMostOnce && "at most once",
     "late result":
       lateResult &&
       (JSON.stringify(lateResult.result) ?? "returned").slice(0, LATE_RESULT_LENGTH_MAX),
     worker: (finishedAt || task.state === "running") && task.worker,
   };
+}
+
+function stepFact({ step, percent }: StepPercents[number]) {
+  return [
+    `progress of ${step}`,
+    <Bar key={step} percent={percent} label={`Progress of ${step}`} />,
+  ];
 }
 
 function progressOf({ state, stopping, progress, finishedAt }: Task, percent: number | undefined) {

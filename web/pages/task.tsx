@@ -76,9 +76,15 @@ export function TaskPage({
         <Tags of={task?.tags} />
       </p>
       <Answer of={answer}>
-        {({ task: found, cut, why, actionLog, step, shownPercent }) => (
+        {({ task: found, cut, why, actionLog, step, shownPercent, stepPercents }) => (
           <>
-            <Summary of={found} step={step} percent={shownPercent} why={own?.why ?? why} />
+            <Summary
+              of={found}
+              step={step}
+              percent={shownPercent}
+              stepPercents={stepPercents}
+              why={own?.why ?? why}
+            />
             {later && shown && <later.TaskForm key={id} of={shown} steps={own?.steps} />}
             {later && (hasSteps || found.parent) && (
               <later.Workflow of={found} hasSteps={hasSteps} answer={tree} />

@@ -1,11 +1,18 @@
 /** How far a task is, by recorded facts: a percentage that is no estimate, and its step. */
 import { CANVAS } from "../../base/values/canvas-names.ts";
-import type { ShownProgress } from "../../client/contract.ts";
+import type { ShownProgress, TaskAnswer } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
 import type { Store } from "../../store/store.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
-import { estimateIn } from "../../task/read/view.ts";
+import { awaitedChildren, childName } from "../../task/read/awaited-children.ts";
+import { readOutline } from "../../task/read/outline.ts";
+import { hasTaskEnded, type StoredTask } from "../../task/read/task-reader.ts";
+import { estimateIn, viewOf } from "../../task/read/view.ts";
 import { readHistoryNotes } from "../../task/steps/step-record.ts";
+import type { ViewDeps } from "./view.ts";
+
+/** The most tasks that {@link readStepPercents} reads. */
+const STEPS_READ_MAX = 8;
 
 /** `redacted` is what the user may see of `view`. */
 export function shownProgressOf(view: TaskView, redacted: TaskView): ShownProgress {
@@ -28,6 +35,30 @@ export async function readPausedStep(
   // The note counts only if the last attempt has written it.
   if (!diverged || diverged.takenAt !== startedAt?.getTime()) return {};
   return { step: diverged.is === "path" ? diverged.recorded : diverged.name };
+}
+
+/**
+ * The percentages of the child tasks that a sleeping workflow waits for. A child without one is
+ * followed to its own steps. The tasks of a map are left out, because the workflow's counts them.
+ */
+export async function readStepPercents(
+  { store, redact }: Pick<ViewDeps, "store" | "redact">,
+  workflow: StoredTask,
+): Promise<Pick<TaskAnswer, "stepPercents">> {
+  const stepsOf = (parent: StoredTask, path: readonly string[]) =>
+    awaitedChildren(parent).map((id) => ({ id, path: [...path, childName(parent, id)] }));
+  const steps = stepsOf(workflow, []);
+  const stepPercents: { step: string; percent: number }[] = [];
+  // The loop also visits the steps that it appends.
+  for (const [index, { id, path }] of steps.entries()) {
+    if (index === STEPS_READ_MAX) break;
+    const child = await readOutline(store, id);
+    if (!child || hasTaskEnded(child)) continue;
+    const percent = percentOf(viewOf(child), redact(viewOf(child)));
+    if (percent === undefined) steps.push(...stepsOf(child, path));
+    else stepPercents.push({ step: path.join(" › "), percent });
+  }
+  return stepPercents.length > 0 ? { stepPercents } : {};
 }
 
 function percentOf(view: TaskView, { progress }: TaskView): number | undefined {

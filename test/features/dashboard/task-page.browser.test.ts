@@ -210,3 +210,27 @@ test("a queue's tasks are removed or purged from menus, which fit a phone", asyn
   await dialog.getByRole("button", { name: "Remove them" }).click();
   await expect.poll(() => app.tasks.get("b")).toBeUndefined();
 });
+
+test("task page: a workflow shows the percentage and the reason of its step, on a phone too", async () => {
+  const { task: format, calls } = defineHeldTask("disk.format");
+  const replace = defineTask({ name: "replace", run: (_: unknown, ctx) => ctx.run(format) });
+  const repair = defineTask({ name: "repair", run: (_: unknown, ctx) => ctx.run(replace) });
+  await using served = await serveDashboard([format, replace, repair]);
+  await served.app.createWorker({ awake: 0, drain: 0 }).start();
+  await repair.delay(undefined, { id: "r" });
+  await expect.poll(() => calls.length).toBe(1);
+  for (const [id, step, width, percent] of [
+    ["r/replace", "disk.format", 1_280, 30],
+    ["r", "replace › disk.format", 360, 70],
+  ] as const) {
+    const look = { width, colorScheme: "light" } as const;
+    await using watched = await openPage(browser, `${served.url}#/task/${id}`, look);
+    const { page, faults } = watched;
+    await page.getByText(/is waiting for step disk\.format: attempt 1 has been running/).waitFor();
+    calls[0]?.ctx.progress(percent);
+    const fact = page.locator(".why .facts > div", { hasText: `progress of ${step}` });
+    await fact.getByText(`${percent} %`).waitFor();
+    await page.evaluate(axe.source);
+    expect([await page.evaluate(JUDGE), faults]).toEqual([{ violations: [], tooWide: 0 }, []]);
+  }
+});

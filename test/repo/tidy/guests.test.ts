@@ -95,6 +95,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "query/query",
     "query/search",
     "read/as-of",
+    "read/awaited-children",
     "read/current-revision",
     "read/live-agents",
     "read/live-workers",
