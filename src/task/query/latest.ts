@@ -88,7 +88,10 @@ export async function* latestFirst(request: Listing): Slices {
       yield { listed: lastMatch, cursor: lastMatch[0].cursor, revision, keys: 0 };
     if (match) lastMatch = [{ id, cursor, ...match }];
     keys += cost;
-    if (keys >= KEYS_READ_MAX) return yield { listed: lastMatch, cursor, revision, keys };
+    if (keys < KEYS_READ_MAX) continue;
+    // The page ends here, unless it renews its budget.
+    yield { listed: lastMatch, cursor, revision, keys };
+    [lastMatch, keys] = [[], 0];
   }
   yield { listed: lastMatch, cursor: undefined, revision, keys, partial };
 }

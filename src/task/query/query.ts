@@ -37,7 +37,7 @@ const INDEXES: Readonly<Record<TaskOrder, (listing: Listing) => Slices>> = {
 const KEYS_PER_READ = 20;
 /** The smallest batch of tasks that is checked at once. A page with more space checks more. */
 const CHECKED_MIN = 16;
-/** After this long, {@link queryUntilFull} no longer renews its budget of reads. */
+/** For this long, {@link queryUntilFull} renews its budget of reads. */
 const READ_ON_MS = 2_000;
 
 /** The orders in which tasks can be listed. */
@@ -46,6 +46,8 @@ export type TaskOrder = "id" | "latest" | StateOrder;
 /** A request for one page of tasks. */
 export interface Query extends Listing {
   readonly order: TaskOrder;
+  /** Until this monotonic time, a budget of reads that is used up is renewed. */
+  readonly readsOnUntil?: number;
 }
 
 /** One page. With `partial`, tasks may be missing that the index cannot reach. */
@@ -68,23 +70,10 @@ export function queryTasks(query: Query): Promise<QueryPage> {
 
 /**
  * Like {@link queryTasks}, but reads on until the page is full, the list ends, or `READ_ON_MS` have
- * passed. The revision is that of the first read, so a watch after it misses no change.
+ * passed. It is for the orders `id` and `latest`, whose indexes have no budget of their own.
  */
-export async function queryUntilFull(query: Query): Promise<QueryPage> {
-  const { clock, fits } = query;
-  const deadline = clock.monotonic() + READ_ON_MS;
-  const page = emptyPage<TaskView>(query);
-  const readFrom = (cursor: string | undefined) =>
-    fillPage(page, { ...query, cursor }, (listed, store) => matchOf({ store, fits }, listed));
-  let found = await readFrom(query.cursor);
-  const { revision } = found;
-  while (found.cursor !== undefined && !isFull(page) && clock.monotonic() < deadline) {
-    // An embedded store answers without a turn of the event loop, which other work needs.
-    await nextTurn(clock);
-    page.keysSpent = 0;
-    found = await readFrom(found.cursor);
-  }
-  return { ...found, revision };
+export function queryUntilFull(query: Query): Promise<QueryPage> {
+  return queryTasks({ ...query, readsOnUntil: query.clock.monotonic() + READ_ON_MS });
 }
 
 /**
@@ -118,27 +107,18 @@ function slicesOf(query: Query): Slices {
 type PickItem<Item> = (task: Listed, store: Store) => Promise<Item | undefined> | Item | undefined;
 
 /** Fills a page. Each task that the index has not read itself is charged as `cost` keys. */
-export function queryIndex<Item>(
-  query: Query,
-  pick: PickItem<Item>,
-  cost?: number,
-): Promise<QueryPage<Item>> {
-  return fillPage(emptyPage(query), query, pick, cost);
-}
-
-/** Adds the tasks after the query's cursor to `page`, within one budget of reads. */
-async function fillPage<Item>(
-  page: PageSoFar<Item>,
+export async function queryIndex<Item>(
   query: Query,
   pick: PickItem<Item>,
   cost: number = KEYS_PER_READ,
 ): Promise<QueryPage<Item>> {
+  const page: PageSoFar<Item> = { items: [], limit: query.limit, bytes: 0, keysSpent: 0 };
   const { items } = page;
   let revision: Revision | undefined;
   for await (const slice of slicesOf(query)) {
     revision ??= slice.revision;
     page.keysSpent += slice.keys;
-    const checked = await addItems(page, query.store, slice.listed, pick, cost);
+    const checked = await addItems(page, query, slice.listed, pick, cost);
     const isSliceDone = checked === slice.listed.length;
     const isListDone = isSliceDone && slice.cursor === undefined;
     if (isListDone) {
@@ -147,7 +127,7 @@ async function fillPage<Item>(
     // The next page continues after the last checked task, or else after the whole slice.
     const lastChecked = slice.listed[checked - 1];
     if (!isSliceDone || isFull(page)) return { items, cursor: lastChecked?.cursor, revision };
-    if (page.keysSpent >= KEYS_READ_MAX) return { items, cursor: slice.cursor, revision };
+    if (!(await mayReadOn(page, query))) return { items, cursor: slice.cursor, revision };
   }
   throw new Error(`The index ${query.order} ended before its last part.`);
 }
@@ -159,18 +139,25 @@ interface PageSoFar<Item> {
   keysSpent: number;
 }
 
-function emptyPage<Item>({ limit }: Query): PageSoFar<Item> {
-  return { items: [], limit, bytes: 0, keysSpent: 0 };
-}
-
 function isFull({ items, limit, bytes }: PageSoFar<unknown>): boolean {
   return items.length >= limit || bytes >= LISTED_BYTES_MAX;
+}
+
+/** Whether the page has reads left in its budget, which this renews if the query allows it. */
+async function mayReadOn(page: PageSoFar<unknown>, query: Query): Promise<boolean> {
+  if (page.keysSpent < KEYS_READ_MAX) return true;
+  const { clock, readsOnUntil } = query;
+  if (readsOnUntil === undefined || clock.monotonic() >= readsOnUntil) return false;
+  // An embedded store answers without a turn of the event loop, which other work needs.
+  await nextTurn(clock);
+  page.keysSpent = 0;
+  return true;
 }
 
 /** Checks tasks in batches, until the page is full or over budget. Returns how many it checked. */
 async function addItems<Item>(
   page: PageSoFar<Item>,
-  store: Store,
+  query: Query,
   tasks: readonly Listed[],
   pick: PickItem<Item>,
   cost: number,
@@ -179,10 +166,10 @@ async function addItems<Item>(
   const needsRead = () => !tasks[checked]?.task;
   while (checked < tasks.length && !isFull(page)) {
     // The first batch is always checked, so that the cursor advances.
-    if (checked > 0 && page.keysSpent >= KEYS_READ_MAX && needsRead()) break;
+    if (checked > 0 && needsRead() && !(await mayReadOn(page, query))) break;
     const batchSize = Math.max(CHECKED_MIN, page.limit - page.items.length);
     const batch = tasks.slice(checked, checked + batchSize);
-    for await (const picked of readInBatches(store, batch, pick)) {
+    for await (const picked of readInBatches(query.store, batch, pick)) {
       for (const item of picked) {
         if (item !== undefined) page.items.push(item);
         page.bytes += roughBytes(item);
