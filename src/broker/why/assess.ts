@@ -5,7 +5,7 @@
  */
 import type { TaskView } from "../../task/read/view.ts";
 import type { RedactTask, WhyReason } from "./reason.ts";
-import { isBroken, isReportedSoon, RULES } from "./rules.ts";
+import { isReportedSoon, needsAction, RULES } from "./rules.ts";
 import type { ProblemSeverity, ProblemSubject } from "./statement.ts";
 
 /**
@@ -35,6 +35,6 @@ function subjectOf({ code, limit }: WhyReason, redacted: TaskView): ProblemSubje
 
 function severityOf(reason: WhyReason): ProblemSeverity | undefined {
   const { code } = reason;
-  if (isBroken(reason) || code === "failed" || code === "outcome-unknown") return "high";
+  if (needsAction(reason) || code === "failed" || code === "outcome-unknown") return "high";
   return isReportedSoon(reason) ? "medium" : undefined;
 }

@@ -28,7 +28,7 @@ import { readQueueSettings } from "../queues/queue-settings.ts";
 import type { WorkView } from "../queues/work-view.ts";
 import { holdersOf } from "./limit-holders.ts";
 import { because, type RedactTask, type WhyCode, type WhyReason, withError } from "./reason.ts";
-import { GRACE_MS, isBroken } from "./rules.ts";
+import { GRACE_MS, needsAction } from "./rules.ts";
 import { allowanceOf } from "./too-long.ts";
 import { isPostponedOften, longUnavailableNodes, whyPostponedCall } from "./why-postponed-call.ts";
 import { whyScheduled } from "./why-scheduled.ts";
@@ -141,7 +141,7 @@ export class HoldUpSearch {
   /** A pending task is a hold-up if it is paused or cannot start. Else its limits are followed. */
   async #holdUpOfPending(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
     const reasons = await this.obstaclesTo(task);
-    const reason = reasons.find((each) => isBroken(each) || PAUSES.includes(each.code));
+    const reason = reasons.find((each) => needsAction(each) || PAUSES.includes(each.code));
     const since = task.state?.at ?? task.spec.dueAt ?? task.spec.createdAt;
     if (reason) return { task, reason, blocks: this.#isPastGrace(since) };
     return firstBlocking(reasons, (each) => this.behindLimit(task, each, depth));
@@ -157,7 +157,7 @@ export class HoldUpSearch {
     const view = this.#redact(viewOf(task));
     const [reason] = await whyScheduled(this.#store, this.#now, task, view);
     if (!reason) return undefined;
-    if (isBroken(reason)) return { task, reason, blocks: true };
+    if (needsAction(reason)) return { task, reason, blocks: true };
     if (NO_NODE.includes(reason.code)) return this.#holdUpWithoutNode(task, reason);
     if (asleep?.failing) {
       const { tries = 0, blocked, error } = asleep.failing;

@@ -15,12 +15,12 @@ import type { Store } from "../../store/store.ts";
 import { restartsRange, taskOfRestart } from "../../task/keys/call-keys.ts";
 import { tasksRange } from "../../task/keys/keyspace.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
-import { childName, soleAwaitedChild } from "../../task/read/awaited-children.ts";
 import { outlineOf, readOutline } from "../../task/read/outline.ts";
 import { costOf, readTasks } from "../../task/read/read-tasks.ts";
 import { descendantsAddingParents } from "../../task/read/steps-of.ts";
 import { hasTaskEnded, readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps } from "../../task/records/current.ts";
+import { childName, soleAwaitedChild } from "../../task/steps/awaited-children.ts";
 import { isForgotten, mapChildName, mapKeyIn } from "../../task/steps/forgotten-steps.ts";
 import { decodeStep } from "../../task/steps/step-record.ts";
 

@@ -11,7 +11,7 @@ import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { type OpenChild, OpenChildren } from "./open-children.ts";
 import { type WhyCode, type WhyReason, withDetails, withoutStep, withStepOf } from "./reason.ts";
-import { isBroken, isReportedSoon } from "./rules.ts";
+import { isReportedSoon, needsAction } from "./rules.ts";
 
 /** The most tasks that one search explains. `sampleSize` picks one of the two numbers. */
 const EXPLAINED_MAX = { full: 12, small: 6 };
@@ -80,7 +80,7 @@ export class StepSearch {
 }
 
 function rankOf(reason: WhyReason): number {
-  if (isBroken(reason)) return RANK.broken;
+  if (needsAction(reason)) return RANK.broken;
   if (isReportedSoon(reason)) return RANK.trouble;
   if (RUNS.includes(reason.code)) return RANK.runs;
   return QUEUED.includes(reason.code) ? RANK.queued : RANK.waits;

@@ -4,10 +4,10 @@ import type { ShownProgress, TaskAnswer } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
 import type { Store } from "../../store/store.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
-import { awaitedChildren, childName } from "../../task/read/awaited-children.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { hasTaskEnded, type StoredTask } from "../../task/read/task-reader.ts";
 import { estimateIn, viewOf } from "../../task/read/view.ts";
+import { awaitedChildren, childName } from "../../task/steps/awaited-children.ts";
 import { readHistoryNotes } from "../../task/steps/step-record.ts";
 import type { ViewDeps } from "./view.ts";
 

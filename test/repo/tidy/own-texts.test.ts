@@ -20,7 +20,7 @@ const WORDING: Readonly<Record<string, RegExp>> = {
   "src/diagnosis/system-errors.ts": /./,
   // These avoid saying a thing twice.
   "src/broker/why/statement.ts": /includes\(innerCode\)|const sentences =/,
-  "src/broker/why/why-scheduled.ts": /IN_PROGRESS/,
+  "src/broker/why/why-steps.ts": /IN_PROGRESS/,
   "src/dashboard/views/concerns.ts": /endsWith\("\."\)/,
 };
 

@@ -1,6 +1,7 @@
 /** Relates the steps in the `waitsFor` of a sleeping workflow to their child tasks. */
-import { mapKeyIn, ownKey } from "../steps/forgotten-steps.ts";
-import type { StoredTask } from "./task-reader.ts";
+
+import type { StoredTask } from "../read/task-reader.ts";
+import { mapKeyIn, ownKey } from "./forgotten-steps.ts";
 
 /** The ids of the children of `ctx.run` whose end wakes a sleeping workflow. */
 export function awaitedChildren({ state }: StoredTask): readonly string[] {
