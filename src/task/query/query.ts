@@ -6,8 +6,10 @@
  *
  * A page ends when it is full, has too many bytes, or has used up its budget of reads, which is
  * counted in keys (`KEYS_READ_MAX`). So a page may be short or even empty, and still have a cursor.
+ * Only {@link queryUntilFull} renews that budget, for a bounded time.
  */
 
+import { nextTurn } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import { readInBatches } from "../../store/bounded-reads.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -35,6 +37,8 @@ const INDEXES: Readonly<Record<TaskOrder, (listing: Listing) => Slices>> = {
 const KEYS_PER_READ = 20;
 /** The smallest batch of tasks that is checked at once. A page with more space checks more. */
 const CHECKED_MIN = 16;
+/** For this long, {@link queryUntilFull} renews its budget of reads. */
+const READ_ON_MS = 2_000;
 
 /** The orders in which tasks can be listed. */
 export type TaskOrder = "id" | "latest" | StateOrder;
@@ -42,6 +46,8 @@ export type TaskOrder = "id" | "latest" | StateOrder;
 /** A request for one page of tasks. */
 export interface Query extends Listing {
   readonly order: TaskOrder;
+  /** Until this monotonic time, a budget of reads that is used up is renewed. */
+  readonly readsOnUntil?: number;
 }
 
 /** One page. With `partial`, tasks may be missing that the index cannot reach. */
@@ -60,6 +66,14 @@ export function pagingOf(options: {
 /** Returns a page of matching tasks. A task that changes meanwhile is judged in its new state. */
 export function queryTasks(query: Query): Promise<QueryPage> {
   return queryIndex(query, (listed, store) => matchOf({ store, fits: query.fits }, listed));
+}
+
+/**
+ * Like {@link queryTasks}, but reads on until the page is full, the list ends, or `READ_ON_MS` have
+ * passed. It is for the orders `id` and `latest`, whose indexes have no budget of their own.
+ */
+export function queryUntilFull(query: Query): Promise<QueryPage> {
+  return queryTasks({ ...query, readsOnUntil: query.clock.monotonic() + READ_ON_MS });
 }
 
 /**
@@ -104,7 +118,7 @@ export async function queryIndex<Item>(
   for await (const slice of slicesOf(query)) {
     revision ??= slice.revision;
     page.keysSpent += slice.keys;
-    const checked = await addItems(page, query.store, slice.listed, pick, cost);
+    const checked = await addItems(page, query, slice.listed, pick, cost);
     const isSliceDone = checked === slice.listed.length;
     const isListDone = isSliceDone && slice.cursor === undefined;
     if (isListDone) {
@@ -113,7 +127,7 @@ export async function queryIndex<Item>(
     // The next page continues after the last checked task, or else after the whole slice.
     const lastChecked = slice.listed[checked - 1];
     if (!isSliceDone || isFull(page)) return { items, cursor: lastChecked?.cursor, revision };
-    if (page.keysSpent >= KEYS_READ_MAX) return { items, cursor: slice.cursor, revision };
+    if (!(await mayReadOn(page, query))) return { items, cursor: slice.cursor, revision };
   }
   throw new Error(`The index ${query.order} ended before its last part.`);
 }
@@ -129,10 +143,21 @@ function isFull({ items, limit, bytes }: PageSoFar<unknown>): boolean {
   return items.length >= limit || bytes >= LISTED_BYTES_MAX;
 }
 
+/** Whether the page has reads left in its budget, which this renews if the query allows it. */
+async function mayReadOn(page: PageSoFar<unknown>, query: Query): Promise<boolean> {
+  if (page.keysSpent < KEYS_READ_MAX) return true;
+  const { clock, readsOnUntil } = query;
+  if (readsOnUntil === undefined || clock.monotonic() >= readsOnUntil) return false;
+  // An embedded store answers without a turn of the event loop, which other work needs.
+  await nextTurn(clock);
+  page.keysSpent = 0;
+  return true;
+}
+
 /** Checks tasks in batches, until the page is full or over budget. Returns how many it checked. */
 async function addItems<Item>(
   page: PageSoFar<Item>,
-  store: Store,
+  query: Query,
   tasks: readonly Listed[],
   pick: PickItem<Item>,
   cost: number,
@@ -141,10 +166,10 @@ async function addItems<Item>(
   const needsRead = () => !tasks[checked]?.task;
   while (checked < tasks.length && !isFull(page)) {
     // The first batch is always checked, so that the cursor advances.
-    if (checked > 0 && page.keysSpent >= KEYS_READ_MAX && needsRead()) break;
+    if (checked > 0 && needsRead() && !(await mayReadOn(page, query))) break;
     const batchSize = Math.max(CHECKED_MIN, page.limit - page.items.length);
     const batch = tasks.slice(checked, checked + batchSize);
-    for await (const picked of readInBatches(store, batch, pick)) {
+    for await (const picked of readInBatches(query.store, batch, pick)) {
       for (const item of picked) {
         if (item !== undefined) page.items.push(item);
         page.bytes += roughBytes(item);

@@ -114,6 +114,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "records/meta",
     "records/state",
     "records/statistics",
+    "steps/awaited-children",
     "steps/idempotency-key",
     "steps/step-record",
     "stopped-program",
