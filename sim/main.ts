@@ -81,6 +81,7 @@ const { values, number } = readOptions(import.meta.url, {
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
   large: { type: "boolean", default: false },
+  space: { type: "boolean", default: false },
   repeats: { type: "boolean", default: false },
   restores: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },

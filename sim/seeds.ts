@@ -31,6 +31,7 @@ export const MODES = [
   "tags",
   "large",
   "repeats",
+  "space",
   "restores",
 ] as const;
 
@@ -92,6 +93,8 @@ export interface SeedsTask extends WorldOptions {
   readonly large?: boolean;
   /** Let their workflows repeat the names of steps, except with restores. */
   readonly repeats?: boolean;
+  /** Give their store a small quota, and fill it for a while. */
+  readonly space?: boolean;
 }
 
 /** Runs a seed in the kind of world that the modes ask for; `undefined` for the usual plans. */
@@ -112,7 +115,15 @@ export function planFor(seed: number, modes: Modes): Plan {
   const usual = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
   const repeats = modes.repeats && { repeats: true };
   const plan = modes.restores ? withRestores(usual) : { ...usual, ...repeats };
-  return modes.large ? withLargeValues(plan) : plan;
+  const sized = modes.large ? withLargeValues(plan) : plan;
+  return modes.space ? withSmallQuota(sized) : sized;
+}
+
+function withSmallQuota(plan: Plan): Plan {
+  const chance = chanceFor(plan.seed, "space");
+  const [at, ms] = [chance.between(0, 3_000), chance.pick([9_000, 18_000])];
+  const fill = { kind: "fill", actor: plan.cast[0]?.name ?? "", at, ms } as const;
+  return { ...plan, space: true, incidents: [...plan.incidents, fill] };
 }
 
 /** The summed results. */

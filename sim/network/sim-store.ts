@@ -34,6 +34,7 @@ import { SimWatch } from "./sim-watch.ts";
 /** Most revisions that a stale read lags behind. */
 const STALE_REVISIONS_MAX = 40;
 const QUOTA_BYTES = 2_147_483_648;
+const SMALL_QUOTA_BYTES = 2_000_000;
 
 /** One process's connection to the store, with all faults on the way. */
 export class SimStore implements Store {
@@ -64,7 +65,7 @@ export class SimStore implements Store {
     const ask: Ask = (what, act) => this.#ask({ what, writes: false, act });
     this.inbox = database && new SimInbox(network, database, process, ask);
     this.upkeep = {
-      isUnlimited: true,
+      isUnlimited: !network.hasSmallQuota,
       compact: (revision) =>
         this.#ask({
           what: `compact ${revision}`,
@@ -79,8 +80,9 @@ export class SimStore implements Store {
           what: "usage",
           writes: false,
           act: () => {
-            const usedBytes = Math.floor(network.usedShare * QUOTA_BYTES);
-            return { usedBytes, fileBytes: usedBytes, quotaBytes: QUOTA_BYTES };
+            const quotaBytes = network.hasSmallQuota ? SMALL_QUOTA_BYTES : QUOTA_BYTES;
+            const usedBytes = Math.floor(network.usedShare * quotaBytes);
+            return { usedBytes, fileBytes: usedBytes, quotaBytes };
           },
         }),
     };

@@ -84,10 +84,7 @@ export class Incidents {
         this.#deleteWorker();
         return;
       case "fill":
-        this.#network.usedShare = this.#chance.pick([0.6, 0.85, 0.9]);
-        scheduler.after(ms, () => {
-          this.#network.usedShare = 0;
-        });
+        this.#fill(ms);
         return;
       case "forbid to compact":
         this.#network.mayCompact = false;
@@ -114,6 +111,19 @@ export class Incidents {
     this.#network.mayCompact = true;
     this.#network.aims = [];
     for (const actor of this.#actors.values()) actor.setSkew(0);
+  }
+
+  #fill(ms: number): void {
+    const network = this.#network;
+    const use = (share: number) => () => {
+      network.usedShare = share;
+    };
+    network.usedShare = network.hasSmallQuota ? 0.8 : this.#chance.pick([0.6, 0.85, 0.9]);
+    // Work waits only if the store goes on filling after it has begun to refuse tasks.
+    if (network.hasSmallQuota) {
+      network.scheduler.after(ms / 3, use(this.#chance.pick([0.83, 0.87, 0.92, 0.97])));
+    }
+    network.scheduler.after(ms, use(0));
   }
 
   #startLater(actor: Victim, ms: number): void {

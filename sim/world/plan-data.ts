@@ -77,6 +77,8 @@ export interface Plan {
   readonly codec?: boolean | undefined;
   /** Whether workflows repeat the names of their steps. */
   readonly repeats?: boolean;
+  /** The store has a small quota, so that work waits for space. */
+  readonly space?: boolean;
   /** Whether the store and the apps allow larger values than etcd. */
   readonly large?: boolean;
   /** Most entries in a page of a queue's subqueues. Beyond it, a new worker reads only keys. */

@@ -153,6 +153,7 @@ class World {
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
     const limits = plan.large ? SCALED_LIMITS : undefined;
     this.#network = new Network(this.#scheduler, seed, limits);
+    this.#network.hasSmallQuota = plan.space === true;
     this.#network.subqueuesPage = plan.subqueuesPage;
     if (plan.layout) this.#setLayout(plan.layout);
     this.#network.isLossless &&= !plan.incidents.some(({ kind }) => ETCD_FAULTS.includes(kind));

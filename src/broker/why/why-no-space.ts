@@ -11,14 +11,18 @@ import { OPERATING_STEPS } from "./operating-steps.ts";
 import { because, type WhyReason, withDetails, withStep } from "./reason.ts";
 
 /** The reason of a task that is pending, due or running, if its next stage has no space. */
-export async function whyNoSpace(store: Store, task: StoredTask): Promise<WhyReason[]> {
+export async function whyNoSpace(
+  store: Store,
+  task: StoredTask,
+  stage: Stage = nextStageOf(task),
+): Promise<WhyReason[]> {
   const admission = store.upkeep && (await store.get(ADMISSION_KEY));
   const usage = admission && (await store.upkeep?.usage());
   if (!admission || !usage) return [];
-  const stage = nextStageOf(task);
   const { usedBytes, quotaBytes } = usage;
   if (usedBytes < bytesMaxOf(stage, { ...usage, closedAtBytes: usedBytesIn(admission) })) return [];
-  const subject = task.state?.state === "running" ? "Its next step or result" : "It";
+  const ofRunning = stage === "write" ? "Its next write" : "Any further step";
+  const subject = task.state?.state === "running" ? ofRunning : "It";
   const used = `${mebibytes(usedBytes)} of ${mebibytes(quotaBytes)} are in use`;
   const reason = because(
     "no-space",

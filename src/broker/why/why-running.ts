@@ -95,7 +95,8 @@ export async function whyRunning(
     const text = "It cannot end, because its worker's codec keeps failing for its data";
     reasons.push(withStep(because("key-missing", text), TASK_STEPS.restoreKey()));
   }
-  if (hasWorker) reasons.push(...(await whyNoSpace(store, task)));
+  const noSpace = hasWorker ? await whyNoSpace(store, task) : [];
+  reasons.push(...noSpace);
   const summary = summaryOf(task);
   if (hasWorker && refusal) {
     const text = `${BLOCKED}${redacted.error ? `: ${failureText(redacted.error)}` : ""}`;
@@ -120,6 +121,8 @@ export async function whyRunning(
     const text = `Attempt ${state?.attempt} has been ${activity}${since} ${where}${agent}`;
     const show = hasSteps(state) ? (`etask tasks tree ${id}` as const) : undefined;
     reasons.push(because("running", text, show ?? `etask tasks log ${id} --follow`));
+    // No record shows that a handler waits before its first step.
+    if (noSpace.length === 0) reasons.push(...(await whyNoSpace(store, task, "continue")));
   }
   return hasWorker ? [...reasons, ...atNode] : [...atNode, ...reasons];
 }

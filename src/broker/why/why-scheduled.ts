@@ -59,8 +59,9 @@ export async function whyScheduled(
     const ofSteps = await whySteps(store, now, task.id, summary);
     const own = withFailedStep(ofSteps, asleep, { id: task.id, error: redacted.error }, now);
     const reason = withChildren(own, task, (await search?.childrenOf(task)) ?? []);
-    const needsBeat = summary.until !== undefined;
-    return needsBeat ? [reason, ...noBeat] : [reason];
+    if (summary.until === undefined) return [reason];
+    const noSpace = summary.until <= now ? await whyNoSpace(store, task) : [];
+    return [...noSpace, reason, ...noBeat];
   }
   if (isDeferred(task.state)) return [await whyDeferred(store, task, redacted, search), ...noBeat];
   if (awaitedAgent !== undefined) {

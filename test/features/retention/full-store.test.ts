@@ -158,7 +158,9 @@ test("above 85 %, work that has begun goes on, and new work waits without a writ
     ]);
   }
   expect((await app.workers.list()).items).toMatchObject([{ obstacle: { code: "no-space" } }]);
-  const problems = (await world.drive(diagnose(quota.decorate(world.storage.open()), world.clock))).filter(({ level }) => level !== "ok");
+  const problems = (
+    await world.drive(diagnose(quota.decorate(world.storage.open()), world.clock))
+  ).filter(({ level }) => level !== "ok");
   expect(problems.filter(({ causedBy }) => !causedBy)).toMatchObject([{ code: "store-full" }]);
   // The advice.
   quota.quotaBytes *= 2;
@@ -244,4 +246,33 @@ test("without a Beat, the worker that has refused new tasks accepts them again",
   quota.fillTo(0.6);
   await world.clock.advance("3s");
   await world.drive(world.drive(job.delay()).then((handle) => handle.result()));
+});
+
+test("why names the space for a workflow whose timer, child or first step waits for it", async () => {
+  await using world = createWorld();
+  const child = defineTask({ name: "child", queue: "other", run: () => {} });
+  const flow = defineTask({
+    name: "flow",
+    async run(waitsFor: string, ctx) {
+      if (waitsFor === "child") await ctx.run(child, undefined);
+      if (waitsFor === "timer") await ctx.sleep("nap", "1m");
+      await world.clock.sleep(waitsFor === "step" ? 40_000 : 0);
+      await ctx.step("last", () => {});
+    },
+  });
+  const { app, quota, fillTo, why } = await open(world, [flow, child]);
+  await world.drive(app.createWorker({ concurrency: 3 }).start());
+  const ids = ["child", "timer", "step"];
+  for (const id of ids) await world.drive(flow.delay(id, { id }));
+  await world.drive(flow.delay("measures the store", { in: "18s" }));
+  await fillTo(0.92);
+  await world.drive(app.createWorker({ queues: ["other"] }).start());
+  await world.clock.advance("2m");
+  for (const id of ids) {
+    expect((await why(id)).map(({ text }) => text).join()).toMatch(
+      "waiting for space in the store",
+    );
+  }
+  quota.fillTo(0);
+  await world.drive(Promise.all(ids.map((id) => app.tasks.handle(id).result({ timeout: "5s" }))));
 });
