@@ -3,8 +3,8 @@
  * --etcd 3.4|3.5|upgrade --keep --clean]`: runs real processes on a real store while faults happen,
  * and checks the result.
  * With `--beside COMMIT` every other process runs that older version until the faults are over, as
- * during an upgrade. With `--runs N` it does so N times, with the seeds from S on, and prints a
- * summary.
+ * during an upgrade; with `--older agents` only the agents do, and with `--older others` all but
+ * them. With `--runs N` it does so N times, with the seeds from S on, and prints a summary.
  *
  * `npm run chaos -- crash [--times 500 --seed S]`: kills this many writers of an embedded store,
  * simulates a power failure at every moment of another one, and examines the results.
@@ -51,6 +51,7 @@ const { values, positionals, number, oneOf, duration } = readOptions(
     keep: { type: "boolean", default: false },
     quiet: { type: "boolean", default: false },
     beside: { type: "string" },
+    older: { type: "string", default: "half" },
     "lease-ttl": { type: "string", default: RECIPE_LEASE_TTL },
   },
   true,
@@ -59,6 +60,7 @@ const { values, positionals, number, oneOf, duration } = readOptions(
 const { etcd } = values;
 if (etcd !== undefined) oneOf("etcd", ["3.4", "3.5", "upgrade"]);
 const cast = oneOf("cast", ["large", "small"]);
+const olderPart = oneOf("older", ["half", "agents", "others"]);
 const members = oneOf("members", ["3", "1", "embedded", "postgres", "postgres-managed"]);
 const stormMs = duration("duration", 1_000, 86_400_000);
 const timesOr = (usual: number) => (values.times ? number("times", 1, 100_000) : usual);
@@ -95,6 +97,7 @@ async function chaos(seed: number, directory: string, programs: Programs): Promi
     const report = await runChaos(target, {
       ...{ seed, say, clean: values.clean, directory, stormMs, ...programs },
       cast,
+      olderPart,
     });
     console.log(verdictText(report, { target: target.title, seed }));
     const sound = report.verdict.findings.length === 0;
@@ -106,7 +109,7 @@ async function chaos(seed: number, directory: string, programs: Programs): Promi
 }
 
 function commandFor(seed: number): string {
-  const options = { etcd, beside: values.beside };
+  const options = { etcd, beside: values.beside, older: values.beside && olderPart };
   const line = Object.entries(options)
     .flatMap(([option, value]) => (value === undefined ? [] : ` --${option} ${value}`))
     .join("");

@@ -40,8 +40,10 @@ export interface RunOptions {
   readonly say: (line: string) => void;
   /** The compiled program of the actors. */
   readonly program: URL;
-  /** An older version that half of them run until the faults are over. */
+  /** An older version that some of them run until the faults are over. */
   readonly older?: URL;
+  /** Which ones: every second process (the default), the agents, or all but the agents. */
+  readonly olderPart?: "half" | "agents" | "others";
 }
 
 /** The result of a run. */
@@ -209,11 +211,14 @@ class Run {
 
   async #start(): Promise<void> {
     const { seed, directory, cast, program: newest, older = newest } = this.#options;
+    const { olderPart = "half" } = this.#options;
     const parts = castOf(cast, chanceFor(seed, "cast"));
     const service = await this.#observer.listen();
     for (const [index, { name, role }] of parts.entries()) {
       const store = await this.#target.urlFor(name, role);
-      const program = index % 2 === 0 ? newest : older;
+      const isAgent = role.kind === "agent";
+      const isOlder = { half: index % 2 === 1, agents: isAgent, others: !isAgent }[olderPart];
+      const program = isOlder ? older : newest;
       const port = await freePort(PORTS + index);
       const options = { name, index, role, store, directory, seed, program, service, port };
       this.#actors.push(new Actor(options));
