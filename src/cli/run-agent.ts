@@ -97,9 +97,7 @@ async function agentOptionsOf(
   return { ...others, ...codec, name, address, methods: Object.fromEntries(served) };
 }
 
-/**
- * Validates the host to listen on. Any host but loopback requires TLS or an explicit `insecure`.
- */
+/** Validates the host to listen on. Any host but loopback requires `tls.ca` or `insecure`. */
 function listenHostOf(host: string | undefined = "127.0.0.1", sources: AgentSources): string {
   const bareHost = host.replace(/^\[(.*)\]$/, "$1");
   if (!isIPv6(bareHost) && !/^[\w.-]+$/.test(bareHost)) {
@@ -108,9 +106,9 @@ function listenHostOf(host: string | undefined = "127.0.0.1", sources: AgentSour
     );
   }
   const { tls, insecure } = sources.settings;
-  if (isLoopback(bareHost) || tls || insecure) return bareHost;
+  if (isLoopback(bareHost) || tls?.ca !== undefined || insecure) return bareHost;
   const remedy = sources.isInFile(["host"])
-    ? 'set "tls", or "insecure": true'
+    ? 'set "tls" with "ca", or "insecure": true'
     : "use --tls-cert, --tls-key and --tls-ca, or --insecure";
   throw new InvalidOptionsError(
     `An agent on ${host} can be called from other hosts: ${remedy} if only trusted hosts can ` +

@@ -47,7 +47,7 @@ const FLAGS: FlagFields = {
       ca: textField("file", "accept only callers with a certificate from this CA"),
     },
   },
-  insecure: field("boolean", "listen for other hosts without TLS"),
+  insecure: field("boolean", "listen for other hosts without --tls-ca"),
   keysFile: textField("file", "the keys of the app's encrypt codec, one per line"),
   callsMax: field("integer", "programs to run at once (default: 1000)"),
   leaseTtl: field("duration", "time until a crashed agent counts as gone (default: 5s)"),

@@ -56,7 +56,7 @@ test("tls: an agent that other hosts can reach needs it, or must say that it doe
   const options = { store: opened.store, name: "node-1", methods: ping, advertise: "127.0.0.1" };
   const open = serveAgent({ ...options, address: "0.0.0.0:0" });
   await expect(open).rejects.toThrow(InvalidOptionsError);
-  await expect(open).rejects.toThrow(/set tls, or set insecure: true/);
+  await expect(open).rejects.toThrow(/set tls with ca, .* or set insecure: true/);
   await using agent = await serveAgent({ ...options, address: "0.0.0.0:0", insecure: true });
   expect(agent.address).toMatch(/^127\.0\.0\.1:\d+$/);
 });

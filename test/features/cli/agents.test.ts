@@ -4,6 +4,7 @@ import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { jsonLines, makeSandbox } from "./command.ts";
+import { withinAt } from "./within.ts";
 
 const wipe = rpcTask({ name: "wipe", agent: "node-1", method: "wipe" });
 
@@ -15,6 +16,12 @@ test("agents: without any, a remark says so", async () => {
     stdout: "",
     stderr: expect.stringMatching(/\nNo live agents\.$/),
   });
+});
+
+test("agent: beyond loopback, a certificate without --tls-ca is refused", async () => {
+  const flags = "--name a --method m=true --host 10.0.0.7 --tls-cert a.pem --tls-key a.key";
+  const { code, stderr } = await withinAt("memory:", "agent", ...flags.split(" "));
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/--tls-ca, or\s+--insecure/)]);
 });
 
 test("agents: list shows who serves what where, and what it runs", async () => {
