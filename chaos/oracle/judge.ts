@@ -180,7 +180,7 @@ export function finding(invariant: Invariant, subject: string, what: string): Fi
 }
 
 /** Chaos runs have no operator of nodes, so only the simulation checks these. */
-type OperatorInvariant = `A${11 | 12 | 13 | 14 | 15 | 16 | 17 | 18 | 19 | 20 | 21 | 22}`;
+type OperatorInvariant = `A${11 | 12 | 13 | 14 | 15 | 16 | 17 | 18 | 19 | 20 | 21 | 22 | 23}`;
 
 /** The invariants of every run; the others come from {@link Case.targetRows}. */
 type CommonInvariant = Exclude<

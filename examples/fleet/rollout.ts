@@ -6,7 +6,7 @@ type Target = { node: string };
 type Renewal = Target & { rack: string; until: string };
 const agent = ({ node }: Target) => node;
 
-/** The limit of every task that a reboot must not interrupt, such as a format. */
+/** The limit of long calls, such as a format. A reboot waits for them before it starts. */
 export const nodeWork = { across: "node-work", key: agent, running: 1 };
 
 /** Options for every task that takes its node down. */

@@ -10,6 +10,7 @@ import { type ActorWorld, beginLife, type SimLife } from "../world/actor.ts";
 import type { Victim } from "../world/incidents.ts";
 import type { Job } from "./job.ts";
 import type { Journal, MethodRun } from "./journal.ts";
+import { checkAlone } from "./reboot-check.ts";
 import { isStubbornProgram, LACKS_SCRUB, rackOf, work } from "./tasks.ts";
 import type { Wires } from "./wires.ts";
 
@@ -132,7 +133,9 @@ export class SimNode implements Victim {
   async #reboot(run: MethodRun, call: AgentCall, clock: Clock): Promise<number> {
     const { network, journal, wires } = this.#with;
     const { ms, isRough, breaksNode, withinMs, serial } = run.job;
-    await call.endsAgent({ within: withinMs });
+    const interrupt = serial % 3 === 0;
+    await call.endsAgent({ within: withinMs, interrupt });
+    if (!interrupt) checkAlone(journal, run);
     journal.reboots(run);
     this.isBroken ||= breaksNode;
     clock.after(10, async () => {

@@ -22,6 +22,11 @@ export function callsAgent(kind: string): boolean {
   return !["pay", "renew", "rollout"].includes(kind);
 }
 
+/** Whether the method of tasks of this kind reboots its node. */
+export function rebootsNode(kind: string): boolean {
+  return ["reboot", "upgrade"].includes(kind);
+}
+
 /** Whether its method is a program that finishes despite a stop, and then leaves no result. */
 export function isStubbornProgram({ kind, job }: { kind: string; job: Job }): boolean {
   return ["format", "once"].includes(kind) && job.isRough && job.serial % 2 === 1;

@@ -58,6 +58,7 @@ export type Invariant =
   | "A20"
   | "A21"
   | "A22"
+  | "A23"
   | RequestInvariant
   | HookInvariant
   | DeployInvariant

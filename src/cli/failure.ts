@@ -98,6 +98,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   AGENT_GONE: failed("Run etask agents list to see the live agents."),
   AGENT_RESTARTED: failed("The task is retried if its retry policy allows it."),
   AGENT_NOT_BACK: failed("Check the agent's node, then run: etask tasks why ID"),
+  AGENT_IN_USE: failed("See what the node runs: etask agents get NAME"),
   AGENT_ABSENT: failed("Run etask agents list to see the live agents and their labels."),
   AGENT_BUSY: failed("The agent has reached its maximum number of calls; try again later."),
   AGENT_METHOD_UNKNOWN: failed("Run etask agents list to see each agent's methods."),

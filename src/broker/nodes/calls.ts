@@ -105,6 +105,20 @@ export async function withLostCalls(
   return [...others, ...calls];
 }
 
+/** The calls for which the method of task `id` waits before it ends its agent, if it does. */
+export async function readAwaitedCalls(
+  store: Store,
+  agent: string | undefined,
+  id: string,
+): Promise<NodeCall[]> {
+  if (agent === undefined) return [];
+  const entry = await store.get(agentKey(agent));
+  const { waitingReboots = [] } = (entry && agentIn(entry)) ?? {};
+  if (!waitingReboots.includes(id)) return [];
+  const calls = await withLostCalls(store, agent, await readNodeCalls(store, agent));
+  return calls.filter((call) => call.status !== "rebooting" && !waitingReboots.includes(call.id));
+}
+
 /** The summary of a call: its node, its task, and when it began. */
 export interface CallOfNode {
   readonly agent: string;

@@ -3,6 +3,7 @@
  * writes before it begins a method (`Acceptance`). A method can outlast its task, so this applies
  * to ended tasks too. A result that arrives after the task's end is a "late result".
  */
+import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { agentKey } from "../../task/keys/keyspace.ts";
@@ -11,6 +12,7 @@ import { downNodeAdvice } from "../../task/nodes/node-permits.ts";
 import { agentIn, readRestart } from "../../task/read/live-agents.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
+import { readAwaitedCalls } from "../nodes/calls.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 const LIST_AGENTS = "etask agents list";
@@ -34,11 +36,15 @@ export async function whyAtNode(
   const call = calls.find(({ record }) => record.end?.is !== "lost");
   // A call is open until its method has ended, and a worker has ended the task too.
   const isCallOpen = call && (isRunning || !call.record.end);
+  const show = shownAgent === undefined ? LIST_AGENTS : (`etask agents get ${shownAgent}` as const);
+  const awaited = isRunning ? await readAwaitedCalls(store, call?.agent ?? agent, id) : [];
+  if (awaited.length > 0) {
+    const tasks = firstFew(awaited.map((each) => `${each.name ?? "a call"} (task ${each.id})`));
+    return [because("at-node", `Its method waits for ${tasks} before it stops ${name}`, show)];
+  }
   if (isCallOpen) {
     const permits = !isRunning && spec.limits ? "; the task keeps its permits meanwhile" : "";
     const text = `${await callText(store, now, call, name)}${permits}`;
-    const show =
-      shownAgent === undefined ? LIST_AGENTS : (`etask agents get ${shownAgent}` as const);
     return [because("at-node", text, show)];
   }
   const hasMissedReboot = calls.some(hasLeftNodeDown);

@@ -27,6 +27,8 @@ It reports anything else on descriptor 3:
   echo "final the disk is mounted" >&3; exit 1        # fail without a retry
   echo "reboot 15m" >&3; read -r ok <&3 && reboot     # succeed when the agent is back
 
+The answer to "reboot" comes after the node's other calls; "reboot 15m interrupt" cuts them off.
+
 SIGTERM, SIGINT and SIGHUP stop the agent: it accepts no new calls and waits for running ones.
 
 Examples:

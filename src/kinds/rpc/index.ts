@@ -2,7 +2,13 @@
 
 export type { AgentChoice } from "../../task/read/live-agents.ts";
 export { Agent, serveAgent } from "./agent.ts";
-export { type AgentCall, type AgentMethod, type MethodDefinition, method } from "./agent-method.ts";
+export {
+  type AgentCall,
+  type AgentMethod,
+  type EndsAgentOptions,
+  type MethodDefinition,
+  method,
+} from "./agent-method.ts";
 export type { AgentOptions, AgentTlsOptions, ServeAgentOptions } from "./agent-options.ts";
 export type { GrpcMessage, GrpcServiceOptions } from "./grpc-service.ts";
 export type { GrpcStatusName, GrpcVerdict, GrpcVerdicts } from "./grpc-status.ts";
@@ -12,6 +18,7 @@ export {
   AgentAbsentError,
   AgentBusyError,
   AgentGoneError,
+  AgentInUseError,
   AgentMethodUnknownError,
   AgentNameTakenError,
   AgentProtocolError,

@@ -28,6 +28,17 @@ export class AgentNotBackError extends EtaskError implements FailureHints {
   readonly final: boolean = true;
 }
 
+/** A method may not end its agent, because other calls did not end in time. */
+export class AgentInUseError extends EtaskError implements FailureHints {
+  readonly code = "AGENT_IN_USE";
+  readonly final: boolean;
+
+  constructor(message: string, final = false) {
+    super(message);
+    this.final = final;
+  }
+}
+
 /** The agent was restarted during the call. It is alive again, but the call was lost. */
 export class AgentRestartedError extends EtaskError {
   readonly code = "AGENT_RESTARTED";

@@ -11,7 +11,7 @@ import {
 } from "../../../src/kinds/rpc/index.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { openMemory } from "./support/fleet.ts";
-import { RawCaller } from "./support/raw-call.ts";
+import { RawCaller, secretOf } from "./support/raw-call.ts";
 
 /** An agent whose method `x` ends when the test says so; deaf to its signal. */
 async function openAgent(options: Partial<AgentOptions> = {}) {
@@ -41,7 +41,7 @@ async function openAgent(options: Partial<AgentOptions> = {}) {
     drain: 0,
     ...options,
   });
-  const caller = new RawCaller(agent);
+  const caller = new RawCaller(agent, await secretOf(opened.store, agent));
   return {
     agent,
     caller,

@@ -8,7 +8,7 @@ import type { CallEvent } from "../../../src/kinds/rpc/protocol.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";
-import { RawCaller } from "./support/raw-call.ts";
+import { RawCaller, secretOf } from "./support/raw-call.ts";
 
 const CALLS = 1_000;
 const FLOOD = 20_000;
@@ -92,7 +92,7 @@ test("flow: a method that tells more than is taken keeps the newest, and little 
     name: "node-1",
     methods: { x },
   });
-  using caller = new RawCaller(agent);
+  using caller = new RawCaller(agent, await secretOf(opened.store, agent));
   const before = await usedBytes();
   const call = caller.call({});
   call.pause();

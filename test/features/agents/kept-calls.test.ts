@@ -4,7 +4,7 @@ import { type AgentCall, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import type { CallRequest } from "../../../src/kinds/rpc/protocol.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { openFleet } from "./support/fleet.ts";
-import { RawCaller } from "./support/raw-call.ts";
+import { RawCaller, secretOf } from "./support/raw-call.ts";
 
 const WAIT = { timeout: HANG_MS } as const;
 const FIRST = { keep: true, edition: "1.1", outcomes: 1 } as const;
@@ -29,7 +29,7 @@ async function openAgent() {
   });
   // As long as the task is wanted, as far as the store says.
   const { id } = await touch.delay(undefined, { in: "1h" });
-  const caller = new RawCaller(agent);
+  const caller = new RawCaller(agent, await secretOf(fleet.app.store, agent));
   return {
     ...{ fleet, gate, touch, id },
     calls: () => calls,

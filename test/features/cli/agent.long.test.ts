@@ -83,6 +83,28 @@ os.system("echo run >>runs; kill 0")
 `);
 });
 
+test.each([
+  ["reboot 15m", false],
+  ["reboot 15m interrupt", true],
+])("agent: beside a format, %s is answered at once: %s", async (line, interrupts) => {
+  await using node = await openNode(`
+    if grep -q device; then
+      touch formats; until [ -e go ]; do sleep 0.05; done; touch formatted
+    else
+      echo ${line} >&3; read -r ok <&3 && ls >seen.new && mv seen.new seen
+    fi`);
+  await node.start();
+  await node.task.delay({ device: "sdb" });
+  await node.untilFile("formats");
+  const { id } = await node.task.delay({});
+  const why = async () => JSON.stringify(await node.app.tasks.why(id));
+  if (interrupts) await node.untilFile("seen");
+  else await expect.poll(why).toContain("Its method waits for format");
+  await writeFile(node.path("go"), "");
+  await node.untilFile("seen");
+  expect((await readFile(node.path("seen"), "utf8")).includes("formatted")).toBe(!interrupts);
+});
+
 test("agent: SIGKILL leaves no child of a program running", async () => {
   await using witness = await Witness.open();
   await using node = await openNode(`"${process.execPath}" child.cjs & wait`);

@@ -11,6 +11,7 @@ import type { AgentCall, AgentOptions } from "../../../src/kinds/rpc/index.ts";
 import type { CallStream } from "../../../src/kinds/rpc/outbox.ts";
 import type { CallRequest, CancelRequest } from "../../../src/kinds/rpc/protocol.ts";
 import type { Store } from "../../../src/store/store.ts";
+import { StoreDeniedError } from "../../../src/store/store-errors.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import type { World } from "../../support/world.ts";
 import type { Work } from "./cluster.ts";
@@ -56,6 +57,20 @@ function dialOf(servers: ReadonlyMap<string, AgentHandlers>): Dial {
     };
     return client as unknown as AgentClient;
   };
+}
+
+/** A store as a role sees it that may not record calls. */
+export function withNarrowRole(
+  store: Store,
+  Denied: new (message: string, ...rest: never[]) => Error = StoreDeniedError,
+): Store {
+  const commit = store.commit.bind(store);
+  store.commit = async (parts) => {
+    const isDenied = parts.some(({ writes }) => writes.some(({ key }) => key.startsWith("node/")));
+    if (isDenied) throw new Denied("permission denied");
+    return commit(parts);
+  };
+  return store;
 }
 
 /** Each agent has the method `work`, which runs until the test ends it or it is told to stop. */

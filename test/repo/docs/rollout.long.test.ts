@@ -1,5 +1,6 @@
 import { transformSync } from "esbuild";
 import { expect, test, vi } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import * as etask from "../../../src/index.ts";
 import * as rpc from "../../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
@@ -17,10 +18,12 @@ vi.setConfig({ maxConcurrency: 10 });
 const [CODE = ""] = /^\/\/ rollout\.ts\n.+?(?=^```)/ms.exec(textOf("docs/guides/fleet.md")) ?? [];
 const [FORMAT = ""] = /^\/\/ tasks\.ts\n.+?(?=^```)/ms.exec(textOf("docs/guides/fleet.md")) ?? [];
 const NODES = ["a1", "a2", "b1", "b2", "c1", "d1"];
+const [REPLACE = ""] =
+  /^\/\/ replace\.ts\n.+?(?=^```)/ms.exec(textOf("docs/guides/fleet.md")) ?? [];
+const ROLLOUT = `${CODE}\n${FORMAT.replace(/^import .*/m, "")}\ntasks.push(formatDisk);`;
 
 /** New definitions for each test, so that tests can overlap. */
-function tasksOfGuide(): RegisteredTask[] {
-  const all = `${CODE}\n${FORMAT.replace(/^import .*/m, "")}\ntasks.push(formatDisk);`;
+function tasksOfGuide(all = ROLLOUT): RegisteredTask[] {
   const { code } = transformSync(all, { loader: "ts", format: "cjs" });
   const module = { exports: { tasks: [] } };
   new Function("module", "require", code)(module, (name: string) =>
@@ -188,4 +191,35 @@ test.concurrent("rollout: a node that never returns counts until it is forgotten
   await until(() => racks.reboots.includes("a2"));
   await racks.boot("a2");
   await until(() => racks.is("one", "succeeded"));
+});
+
+/** The rollout with the limit `wholeNode`, as the guide says, and the tasks of a replacement. */
+function tasksOfBoth(): RegisteredTask[] {
+  const [limit] = /\{ across: "whole-node".*\}/.exec(REPLACE) ?? [];
+  const rollout = tasksOfGuide(CODE.replace(", nodeWork]", `, nodeWork, ${limit}]`));
+  return [...rollout, ...tasksOfGuide(REPLACE).filter(({ name }) => name !== "node.reboot")];
+}
+
+test.concurrent.each([
+  ["alone", () => tasksOfGuide(REPLACE)],
+  ["in the rollout", tasksOfBoth],
+])("a reboot %s waits for a whole disk replacement", async (_, define) => {
+  await using cluster = await openCluster(define());
+  const { app } = cluster;
+  const called: string[] = [];
+  const evacuated = createDeferred<void>();
+  const note = (_input: unknown, call: rpc.AgentCall) => void called.push(call.method);
+  const evacuate = (input: unknown, call: rpc.AgentCall) => {
+    note(input, call);
+    return evacuated.promise;
+  };
+  const methods = { "disk.evacuate": evacuate, "disk.rebuild": note, "node.reboot": note };
+  await Promise.all([cluster.startAgent("a1", { methods }), cluster.startWorker()]);
+  await app.tasks.enqueue("disk.replace", { node: "a1", device: "sda" });
+  await until(() => called.length === 1);
+  const { id } = await app.tasks.enqueue("node.reboot", { node: "a1" });
+  await until(async () => JSON.stringify(await app.tasks.why(id)).includes("whole-node"));
+  evacuated.resolve();
+  await until(() => called.length === 3);
+  expect(called).toEqual(["disk.evacuate", "disk.rebuild", "node.reboot"]);
 });

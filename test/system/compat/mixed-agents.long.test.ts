@@ -8,7 +8,7 @@ import { AgentConnection } from "../../../src/kinds/rpc/agent-connection.ts";
 import * as currentRpc from "../../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
-import type { Store } from "../../../src/store/store.ts";
+import { withNarrowRole } from "../../features/fleets/virtual-fleet.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 
@@ -56,7 +56,7 @@ async function openMixed(options: { atMostOnce?: boolean; agent?: string } = {})
     },
     agent: async (release: Release, name: string, records = true) => {
       const { serveAgent, StoreDeniedError } = releases[release];
-      const store = records ? storage.open() : narrow(storage.open(), StoreDeniedError);
+      const store = records ? storage.open() : withNarrowRole(storage.open(), StoreDeniedError);
       const agent = await serveAgent({ store, name, labels, methods: { work }, drain: 0 });
       ends.unshift(() => agent.stop());
       return agent;
@@ -66,17 +66,6 @@ async function openMixed(options: { atMostOnce?: boolean; agent?: string } = {})
       for (const end of ends) await end();
     },
   };
-}
-
-/** A store as a role sees it that may not record calls. */
-function narrow(store: Store, Denied: new (message: string, ...rest: never[]) => Error): Store {
-  const commit = store.commit.bind(store);
-  store.commit = async (parts) => {
-    const isDenied = parts.some(({ writes }) => writes.some(({ key }) => key.startsWith("node/")));
-    if (isDenied) throw new Denied("permission denied");
-    return commit(parts);
-  };
-  return store;
 }
 
 test("an agent of the previous release records a call by labels, which then survives a deploy", async () => {
@@ -155,3 +144,35 @@ test.each(["old", "new"] as const)(
     expect([mixed.calls.length, mixed.records()]).toEqual([2, 0]);
   },
 );
+
+test("a worker of the previous release lacks the secret, so its unrecorded call waits", async () => {
+  await using mixed = await openMixed({ agent: "a", atMostOnce: true });
+  const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a", false)]);
+  const handle = await mixed.app.tasks.enqueue("work", undefined);
+  await vi.waitUntil(async () => (await handle.state()).waitsForNode, { timeout: HANG_MS });
+  await old.stop();
+  expect(mixed.calls).toEqual([]);
+  await mixed.worker("new");
+  (await mixed.begun(1)).end("done");
+  expect(await handle.result(WAIT)).toBe("done");
+});
+
+test.each([
+  ["old", "new"],
+  ["new", "old"],
+] as const)("a reboot succeeds between %s workers and a %s agent", async (worker, release) => {
+  await using mixed = await openMixed({ agent: "a" });
+  const [agent] = await Promise.all([mixed.agent(release, "a"), mixed.worker(worker)]);
+  const format = await mixed.app.tasks.enqueue("work", undefined);
+  const first = await mixed.begun(1);
+  const reboot = await mixed.app.tasks.enqueue("work", undefined);
+  const second = await mixed.begun(2);
+  const announced = second.call.endsAgent();
+  first.end("formatted");
+  await announced;
+  second.end("rebooted");
+  expect(await format.result(WAIT)).toBe("formatted");
+  await agent.stop();
+  await mixed.agent(release, "a");
+  expect([await reboot.result(WAIT), mixed.calls.length]).toEqual(["rebooted", 2]);
+});

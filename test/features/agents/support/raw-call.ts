@@ -8,6 +8,15 @@ import {
   CODE_TRAILER,
   encodeValue,
 } from "../../../../src/kinds/rpc/protocol.ts";
+import type { Store } from "../../../../src/store/store.ts";
+import { listLiveAgents } from "../../../../src/task/read/live-agents.ts";
+
+/** The secret in the record of a live agent. */
+export async function secretOf(store: Store, { name }: Agent): Promise<string> {
+  const secret = (await listLiveAgents(store)).get(name)?.secret;
+  if (!secret) throw new Error(`Agent ${name} has published no secret.`);
+  return secret;
+}
 
 /** A call made by hand, without a task. */
 export interface RawCall {
@@ -24,9 +33,11 @@ export interface RawCall {
 /** A connection to an agent on which calls are made by hand. */
 export class RawCaller implements Disposable {
   readonly connection: AgentConnection;
+  readonly #secret: string;
 
-  constructor(agent: Agent) {
+  constructor(agent: Agent, secret: string) {
     this.connection = new AgentConnection(agent.address, undefined);
+    this.#secret = secret;
   }
 
   call(request: Partial<CallRequest>, input?: unknown): RawCall {
@@ -39,6 +50,7 @@ export class RawCaller implements Disposable {
       method: "x",
       input: encodeValue(input),
       headers: {},
+      secret: this.#secret,
       ...request,
     });
     const events: CallEvent[] = [];
