@@ -6,6 +6,7 @@
  * memory is short, so is the newest, because it may hold much more than the oldest has freed.
  */
 import { getHeapStatistics } from "node:v8";
+import { type Clock, isSystemClock } from "../../base/time/clock.ts";
 
 /** Most handlers awake for each slot of the worker. */
 const PER_SLOT = 100;
@@ -27,19 +28,22 @@ export class AwakeHandlers {
   /** Whether the worker is stopping. Workflows are then requeued between two steps. */
   isEnding = false;
   readonly #slots: { readonly capacity: number };
+  /** A run in virtual time must be repeatable, so the process's memory plays no part in it. */
+  readonly #isInRealTime: boolean;
   /** In the order in which they began to wait. */
   readonly #waiting = new Set<AwakeHandler>();
   readonly #byQueue = new Map<string, number>();
 
-  constructor(slots: { readonly capacity: number }) {
+  constructor(slots: { readonly capacity: number }, clock: Clock) {
     this.#slots = slots;
+    this.#isInRealTime = isSystemClock(clock);
   }
 
   /** Notes that a handler waits. Returns a function to call once, when it goes on. */
   begin(waiting: AwakeHandler): () => void {
     this.#waiting.add(waiting);
     this.#count(waiting.queue, 1);
-    const lacksMemory = isMemoryShort();
+    const lacksMemory = this.#isInRealTime && isMemoryShort();
     if (lacksMemory || this.#waiting.size > PER_SLOT * this.#slots.capacity) {
       const [longest = waiting] = this.#waiting;
       this.#evict(longest);
