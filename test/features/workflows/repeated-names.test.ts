@@ -278,6 +278,16 @@ test.each<[string, (ctx: TaskContext, kit: Kit) => Promise<unknown>, RegExp]>([
     /first still waits/,
   ],
   [
+    "such a wait after a step of the same name",
+    async (ctx) => {
+      const wait = async () => await ctx.waitFor(go);
+      await Promise.race([wait(), ctx.sleep("tick", "10s")]);
+      await ctx.step("go", () => {});
+      await wait();
+    },
+    /first still waits/,
+  ],
+  [
     "a name that is both given and numbered",
     async (ctx) => {
       for (const name of ["mail#2", "mail", "mail"]) await ctx.step(name, () => {});
@@ -287,6 +297,16 @@ test.each<[string, (ctx: TaskContext, kit: Kit) => Promise<unknown>, RegExp]>([
 ])("repeated names: refused for %s", async (_, run, why) => {
   await using flow = await start(run);
   expect(await flow.end()).toMatchObject(refused(why));
+});
+
+test("repeated names: a step takes no signal, so it may have the name of an open wait", async () => {
+  await using flow = await start(async (ctx, { did }) => {
+    const wait = async () => await ctx.waitFor(go);
+    await Promise.race([wait(), ctx.sleep("tick", "10s")]);
+    await ctx.step("go", () => did("go"));
+  });
+  expect(await flow.end()).toMatchObject({ state: "succeeded" });
+  expect(flow.effects).toEqual(["go"]);
 });
 
 test("repeated names: a handler that numbers its names itself works as before", async () => {
