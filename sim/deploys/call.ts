@@ -189,9 +189,20 @@ export class Call {
 
   /** Whether all unrequested work, and these waits, had surely ended before this point. */
   isBeyondUnrequested(point: Point, waits: readonly Recorded[] = []): boolean {
-    return [...this.unrequested(), ...waits].every(({ statement }) =>
-      [...point].some((name) => this.history.get(name)?.point.has(statement.name)),
-    );
+    const received = [...point].flatMap((name) => this.history.get(name) ?? []);
+    return [...this.unrequested(), ...waits].every((step) => {
+      const later = received.filter((each) => each.point.has(step.statement.name));
+      return this.#isMapBesideSleep(step, point) ? later.some(isWork) : later.length > 0;
+    });
+  }
+
+  /**
+   * If code that lacks a map has ended a sleep in its place, both ends may have one position. Then
+   * the waits that follow do not show which of them they came after.
+   */
+  #isMapBesideSleep(step: Recorded, point: Point): boolean {
+    if (step.statement.is !== "map") return false;
+    return [...point].some((name) => this.#isSleepInstead(name, step));
   }
 
   /** A sleep of code that lacks the work does not take a workflow past that work. */

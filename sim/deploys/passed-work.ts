@@ -7,6 +7,8 @@ import type { Call } from "./call.ts";
 export class PassedWork {
   /** By name, the revision that has stored its success. */
   readonly #endedAt = new Map<string, number>();
+  /** The same, except that a map counts from its own record, which comes after its last task. */
+  readonly #recordedAt = new Map<string, number>();
   readonly #requestedAgain = new Set<string>();
   /** The children and tasks of maps that have started, and not ended. */
   readonly #openTasks = new Set<string>();
@@ -16,6 +18,7 @@ export class PassedWork {
   /** A map has succeeded with its last task, although its own record says so only later. */
   succeeded(name: string, revision: number): void {
     if (this.#endedAt.has(name)) return;
+    this.#recordedAt.set(name, revision);
     const ofTasks = [...this.#endedAt].flatMap(([task, at]) =>
       task.startsWith(`${name}.`) ? at : [],
     );
@@ -42,12 +45,13 @@ export class PassedWork {
 
   /** Whether etask must know that a replay has passed it. */
   isSurelyPassed(name: string): boolean {
-    return this.#hadEnded(name, this.#replayedAt);
+    return (this.#recordedAt.get(name) ?? Number.POSITIVE_INFINITY) <= this.#replayedAt;
   }
 
   /** Whether it has succeeded, and no replay has passed it since, not even one that crashed. */
   isFresh(name: string): boolean {
-    return this.#endedAt.has(name) && !this.#requestedAgain.has(name) && !this.isSurelyPassed(name);
+    const isPassed = this.#requestedAgain.has(name) || this.#hadEnded(name, this.#replayedAt);
+    return this.#endedAt.has(name) && !isPassed;
   }
 
   #hadEnded(name: string, revision: number): boolean {

@@ -8,6 +8,8 @@ import { findingText } from "../../../sim/oracle/finding.ts";
 const HIDING_SEEDS = [98100434, 98101406, 98102875, 98302198, 98502649];
 /** In these, an interrupted step with an undo becomes a map. */
 const BEGUN_SEEDS = [98400521, 113937146];
+/** In these, it matters that the end of a map is recorded later than that of its last task. */
+const MAP_SEEDS = [150200072, 150200086];
 const SEEDS = [
   ...Array.from({ length: 20 }, (_, index) => index + 1),
   ...HIDING_SEEDS,
@@ -18,7 +20,7 @@ const ENGINE = "src/worker/steps/engine";
 // `npm run sim -- --deploys --seed N` shows all of a failure.
 test("deploys: their rules hold in random worlds", async () => {
   let pauses = 0;
-  for (const seed of SEEDS) {
+  for (const seed of [...SEEDS, ...MAP_SEEDS]) {
     const { findings, played } = await runDeploys(seed);
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
     pauses += played?.get("pause for new work") ?? 0;
