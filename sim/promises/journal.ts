@@ -158,6 +158,8 @@ export interface Run extends Span {
   readonly input: string;
   readonly asked: Asked;
   readonly isBatched: boolean;
+  /** It has joined a batch that another task had opened. */
+  hasJoinedBatch?: boolean;
   /** It has called `ctx.race`, which undoes its losers while the handler goes on. */
   hasRace?: boolean;
   /** What it has passed to `ctx.setCost`. */

@@ -48,7 +48,9 @@ export function checkOrder(capacity: Capacity, verdicts: Verdicts): void {
       if (pass.taken.priority === left.priority) checkAge(capacity, pass, verdicts);
       else checkPriority(capacity, pass, verdicts);
     }
-    checkRoundRobin(capacity, "turns: kinds", equal, (phase) => [String(isPlain(phase))], verdicts);
+    // Between keyed and plain tasks, a batch counts as one.
+    const turns = equal.filter(({ taken }) => !taken.runs[0]?.hasJoinedBatch);
+    checkRoundRobin(capacity, "turns: kinds", turns, (phase) => [String(isPlain(phase))], verdicts);
     const keyed = equal.filter(({ taken }) => !isPlain(taken) && !isPlain(left));
     checkRoundRobin(capacity, "turns: keys", keyed, keysOf, verdicts);
   }

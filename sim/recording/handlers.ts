@@ -1,10 +1,12 @@
 /** Records the calls of a task's handler, and the steps that it requests. */
 import { onAbort } from "../../src/base/async/aborted.ts";
+import type { BatchCollector, BatchContextField } from "../../src/task/define/batch.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../src/task/define/outcome.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Call, Journal, Run, RunEnd, Step, Task, Work } from "../promises/journal.ts";
 import { askedBy, msOf } from "../promises/options.ts";
+import { byStart } from "../promises/spans.ts";
 import { around, jsonOf, type Method, observed, type Witness } from "./recorder.ts";
 
 /** For each kind of step, the index of its options among the arguments. */
@@ -47,6 +49,7 @@ export function recordHandler(witness: Witness, task: BaseTask): void {
     phase.task.runs.push(run);
     onAbort(ctx.signal, () => Object.assign(run, { abortedAt: recorder.now }));
     recordSteps({ witness, run, ctx, isKept: witness.span() });
+    if (run.isBatched) recordBatch(witness, ctx);
     around(ctx, "setCost", (setCost, args) => {
       run.realCost = Number(args[0]);
       return setCost(...args);
@@ -59,6 +62,22 @@ export function recordHandler(witness: Witness, task: BaseTask): void {
       (error) => end(endByError((run.steps.length === 0 && ctx.signal.reason) || error)),
     );
   });
+}
+
+/** Records which tasks share one call of a batch's handler. */
+function recordBatch({ recorder }: Witness, ctx: TaskContext): void {
+  const { meeting } = ctx as Partial<BatchContextField>;
+  if (!meeting) return;
+  const join: BatchCollector["join"] = (call, callTogether) =>
+    meeting.join(call, (calls, stop) => {
+      const takes = calls.flatMap(
+        ({ context: { id, fence } }) => recorder.takes.get(`${id}@${fence}`) ?? [],
+      );
+      const joined = takes.sort(byStart).slice(1);
+      for (const run of joined.flatMap(({ runs }) => runs)) run.hasJoinedBatch = true;
+      return callTogether(calls, stop);
+    });
+  Object.defineProperty(ctx, "meeting", { value: { join }, configurable: true });
 }
 
 /** The call whose options a task has got. */

@@ -60,3 +60,21 @@ test("a use may follow a repeated callback whose link a retry has kept", async (
   const { findings } = await runPlan(planFor(143, { repeats: true }));
   expect(findings.map(findingText)).toEqual([]);
 });
+
+test("a batch of plain tasks is one turn, also for a keyed task of its type", async () => {
+  const how = { name: "batched", moves: ["work"] } as const;
+  const keyed = { ...how, limit: { key: "k", running: 9 } };
+  const plan = definePlan({
+    cast: [worker("worker", { concurrency: 1 })],
+    steps: [
+      { at: 500, act: order(1, { moves: ["dawdle"], limit: keyed.limit }) },
+      { at: 600, act: order(2, { moves: ["work"], limit: keyed.limit }) },
+      { at: 700, act: order(3, keyed) },
+      ...[4, 5, 6, 7].map((n) => ({ at: 800, act: order(n, how) })),
+    ],
+  });
+  const { findings, journal } = await runPlan(plan);
+  expect(findings.map(findingText)).toEqual([]);
+  const [, , left, ...plain] = journal.tasks.map(({ runs }) => runs[0]?.from ?? Number.NaN);
+  expect(Math.max(...plain)).toBeLessThan(left as number);
+});
