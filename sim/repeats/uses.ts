@@ -20,7 +20,7 @@ export interface UsesOptions {
   hasOwnIo(): boolean;
   onWrong(id: string, what: string): void;
   /** Called for a refusal that the rules allow. */
-  onRefused(reason: string): void;
+  onRefused(reason: string, id: string): void;
   /** Called for each use after the first. */
   onRepeated?(): void;
 }
@@ -178,11 +178,12 @@ export class Uses {
     const { host, open } = workflow;
     this.#callOf(workflow).isRefused = true;
     const { options } = this;
+    const { id } = host.attempt;
     const isWaiting = [...open].some(({ kind }) => kind === "signal");
-    if (options.hasOwnIo() && message.includes("awaited I/O")) options.onRefused("own I/O");
-    else if (isWaiting && message.includes("still waits")) options.onRefused("an open wait");
-    else if (isReordered) options.onRefused("another order");
-    else options.onWrong(host.attempt.id, `a name is refused without a reason: ${message}`);
+    if (options.hasOwnIo() && message.includes("awaited I/O")) options.onRefused("own I/O", id);
+    else if (isWaiting && message.includes("still waits")) options.onRefused("an open wait", id);
+    else if (isReordered) options.onRefused("another order", id);
+    else options.onWrong(id, `a name is refused without a reason: ${message}`);
   }
 }
 

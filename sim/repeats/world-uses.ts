@@ -12,7 +12,10 @@ export function usesOf(seed: number, diary: Diary): Uses {
       JSON.stringify(input).includes('"lateMs"') ? undefined : sharedName(kind, isForAll),
     hasOwnIo: () => false,
     onWrong: (id, what) => diary.onWrong("W16", id, what),
-    onRefused: (reason) => diary.count(`name refused for ${reason}`),
+    onRefused: (reason, id) => {
+      diary.count(`name refused for ${reason}`);
+      diary.refused.add(id);
+    },
     onRepeated: () => diary.count("repeated name"),
   });
   diary.keyOfStep = (id, fence, label) => uses.keyOf(id, fence, label);

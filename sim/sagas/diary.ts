@@ -39,6 +39,8 @@ export class Diary {
   readonly completed = new Set<string>();
   /** The attempts whose handler has returned `again`, as `id@fence`. */
   readonly loops = new Set<string>();
+  /** The workflows in which a repeated name was rightly refused, and nobody has reacted to that. */
+  readonly refused = new Set<string>();
   /** How often each kind of operation has taken effect. */
   readonly played = new Map<string, number>();
   readonly #tries = new Map<string, number>();

@@ -17,6 +17,7 @@ import {
   taskKey,
 } from "../../src/task/keys/keyspace.ts";
 import { racesRange } from "../../src/task/keys/step-keys.ts";
+import { waitsForFix } from "../../src/task/records/current.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import { encodeLayout } from "../../src/task/records/meta.ts";
 import { Agenda } from "../aim/agenda.ts";
@@ -261,6 +262,7 @@ class World {
     while (this.#scheduler.now < end && !over() && !holds()) {
       await this.#scheduler.run(Math.min(end, this.#scheduler.now + POLL_MS), over);
       this.#lookAtSlots();
+      this.#cancelRefused();
     }
     return holds();
   }
@@ -381,6 +383,24 @@ class World {
 
   #restarts(): string[] {
     return awaitingRestart(this.#network.storage, this.#oracle.history.tasks);
+  }
+
+  /** A rightly refused name may pause a workflow until a deploy. None comes, so a user gives up. */
+  #cancelRefused(): void {
+    const { refused } = this.#ledger.diary;
+    if (this.#peaceAt === 0 || this.#scheduler.now < this.#calmAt) return;
+    for (const id of refused) {
+      const state = this.#oracle.history.tasks.get(id)?.state;
+      if (!waitsForFix(state) || state?.error?.code !== "STEP_MISUSED") continue;
+      const user = [...this.#actors.values()].find(({ app }) => app);
+      if (!user) return;
+      refused.delete(id);
+      this.#do({
+        at: this.#scheduler.now,
+        actor: user.name,
+        act: { kind: "cancel", id, graceMs: 0 },
+      });
+    }
   }
 
   /** When the last silent watch has been replaced. */
