@@ -1,4 +1,6 @@
 import { NO_FAULTS } from "../network/faults.ts";
+import { at, CANCEL, enqueue } from "../sagas/define-sagas.ts";
+import { type SagaPart, strict } from "../sagas/program.ts";
 import {
   all,
   beat,
@@ -13,6 +15,9 @@ import { NO_FRESH_READS } from "./no-fresh-reads.ts";
 
 const PLANTED = "planted in etask 0.7.0, whose simulation missed it";
 const PLANTED_LATER = "planted in etask 0.8.0";
+const PLANTED_LAST = "planted in etask 0.11.0";
+const BOOKING: SagaPart = { kind: "function", tries: [], undo: [] };
+const NAP: SagaPart = { kind: "sleep", ms: 5_000 };
 const ONE_SLOT = { concurrency: 1, leaseTtl: "30s" } as const;
 const PER_SECOND = { across: "rate", starts: "1/1s" } as const;
 
@@ -258,6 +263,49 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
         { at: 3_500, act: { kind: "pause schedule", name: "s" } },
       ],
       incidents: [{ at: 2_500, kind: "slow", actor: "beat", on: "+schedule/s", ms: 900 }],
+    }),
+  },
+  {
+    name: "plain batches first",
+    bug: "Batches of plain tasks hold up an older keyed task.",
+    source: PLANTED_LAST,
+    edits: [
+      {
+        file: "src/worker/take/limits/alternation.ts",
+        find: "this.#surplusIn(level) <= 0 || joinsBatch(keyed.head) ? keyed : first",
+        replace: "first",
+      },
+    ],
+    caughtBy: ["turns"],
+    when: "No fault: a keyed task waits, and many plain tasks of its batched type come later.",
+    plan: definePlan({
+      cast: [beat("beat"), worker("worker", ONE_SLOT)],
+      steps: [
+        { at: 500, act: order(1, { moves: ["dawdle"] }) },
+        { at: 600, act: order(2, { name: "batched", limit: { key: "k", running: 1 } }) },
+        ...burst(700, 10, 12, { name: "batched", moves: ["work"] }),
+      ],
+    }),
+  },
+  {
+    name: "an edit is lost in an undo",
+    bug: "After its undos, a workflow gets the priority of its enqueue back, not that of an edit.",
+    source: PLANTED_LAST,
+    edits: [
+      {
+        file: "src/broker/moves/begin-undo.ts",
+        find: "priority: spec.ending?.priority ?? position.priority",
+        replace: "priority: spec.priority",
+      },
+    ],
+    caughtBy: ["once"],
+    when: "No fault: a workflow is edited, cancelled, undone and retried.",
+    plan: definePlan({
+      steps: [
+        at(500, enqueue({ stages: [strict(BOOKING), strict(NAP)] }, { priority: 4 })),
+        { at: 1_500, act: { kind: "update", id: "g", change: { priority: 6 } } },
+        at(2_500, CANCEL, "end", { kind: "retry" }),
+      ],
     }),
   },
 ];

@@ -9,9 +9,9 @@ import {
   wasCalled,
 } from "./calls.ts";
 import { clockExcuse, ROUNDING_MS } from "./faults.ts";
-import type { Journal, Limit, Order, Phase, Task } from "./journal.ts";
+import type { Call, Journal, Limit, Order, Phase, Task } from "./journal.ts";
 import type { Excuse } from "./manual.ts";
-import { overlaps, timeText } from "./spans.ts";
+import { overlaps, timeText, without } from "./spans.ts";
 import { isEnd, REVIVALS, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -65,8 +65,17 @@ function checkOptions(journal: Journal, task: Task, order: Order, verdicts: Verd
     (other) => asked.claim && other.name === name && other.asked.claim?.key === asked.claim.key,
   );
   const given = (option: "queue" | "priority", phase: Phase) => {
-    const writes = changes.filter(({ options }) => options[option] !== undefined);
-    const edits = writes.filter(({ method, from }) => method === "edit" && from > task.from);
+    // Undos have a priority of their own, and an edit of it ends with them.
+    const undos = option === "priority" ? task.phases.filter(({ isUndoing }) => isUndoing) : [];
+    const meetsUndo = (call: Call) => undos.some((undo) => overlaps(undo, effectOf(journal, call)));
+    const isForUndo = (call: Call) =>
+      call.method === "edit" &&
+      meetsUndo(call) &&
+      without(effectOf(journal, call), undos).length === 0;
+    const writes = changes.filter((call) => call.options[option] !== undefined && !isForUndo(call));
+    const edits = writes.filter(
+      (call) => call.method === "edit" && call.from > task.from && !meetsUndo(call),
+    );
     const edited = edits.map((call) => [call, call.options[option]] as const);
     return [
       ...valuesIn(possibleValues<unknown>(journal, asked[option], edited), startOf(phase)),

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { findingText } from "../../../sim/oracle/finding.ts";
-import { at, enqueue } from "../../../sim/sagas/define-sagas.ts";
+import { at, CANCEL, enqueue } from "../../../sim/sagas/define-sagas.ts";
 import { strict } from "../../../sim/sagas/program.ts";
-import { definePlan } from "../../../sim/world/define-plan.ts";
+import { definePlan, order, worker } from "../../../sim/world/define-plan.ts";
 import { runPlan } from "../../../sim/world/run.ts";
 
 test("regressions: a slow removal leaves the tags of the next task with that id", async () => {
@@ -16,4 +16,37 @@ test("regressions: a slow removal leaves the tags of the next task with that id"
     incidents: [{ at: 0, kind: "slow", on: "-task/g#spec", ms: 1_500 }],
   });
   expect((await runPlan(plan)).findings.map(findingText)).toEqual([]);
+});
+
+test("regressions: a saga that is paused for a refused name is cancelled and undone", async () => {
+  const booking = { kind: "function", tries: [], undo: [] } as const;
+  const wait = { kind: "signal", ms: 60_000 } as const;
+  const stages = [{ waits: "first", parts: [booking, wait] } as const, strict(wait)];
+  const plan = definePlan({ repeats: true, steps: [at(500, enqueue({ stages }))] });
+  const { findings, played, journal } = await runPlan(plan);
+  expect(findings.map(findingText)).toEqual([]);
+  expect(played?.get("name refused for an open wait")).toBeGreaterThan(0);
+  expect(journal.tasks[0]?.phases.at(-1)?.state).toBe("cancelled");
+  const works = journal.tasks[0]?.runs.flatMap(({ steps }) => steps.flatMap((step) => step.works));
+  expect(works?.filter(({ isUndo }) => isUndo)).toHaveLength(1);
+});
+
+test("regressions: an edit of the priority of an undo ends with that undo", async () => {
+  const booking = { kind: "function", tries: [], undo: [] } as const;
+  const stages = [strict(booking), strict({ kind: "sleep", ms: 5_000 })];
+  const plan = definePlan({
+    cast: [{ name: "beat", role: { kind: "beat" } }, worker("worker", { concurrency: 1 })],
+    steps: [
+      at(500, enqueue({ stages }, { priority: 4 })),
+      // This task keeps the undo waiting.
+      { at: 1_000, act: order(2, { moves: ["dawdle"] }) },
+      at(1_500, CANCEL),
+      { at: 2_500, act: { kind: "update", id: "g", change: { priority: 6 } } },
+      at(6_000, { kind: "retry" }),
+    ],
+  });
+  const { findings, journal } = await runPlan(plan);
+  expect(findings.map(findingText)).toEqual([]);
+  const attempts = journal.tasks[0]?.phases.filter(({ holder }) => holder);
+  expect(attempts?.map(({ priority }) => priority)).toEqual([4, 6, 4]);
 });
