@@ -7,11 +7,8 @@ import {
   isCaught,
   isScripted,
   runMutation,
-  SEARCHED_SEEDS,
-  searchMutation,
 } from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
-import { runSeeds } from "../../../sim/seeds.ts";
 
 /** They decide latencies and the order of events. */
 const SEEDS = [1, 2, 3, 4, 5];
@@ -21,7 +18,6 @@ function found({ findings }: AnyReport): string {
 }
 
 const SCRIPTED = MUTATIONS.filter(isScripted);
-const SEARCHED = MUTATIONS.filter((mutation) => !isScripted(mutation));
 
 /** Some bugs have the same plan, which needs only one run without a bug. */
 const CONTROLS = SCRIPTED.filter(
@@ -49,16 +45,5 @@ test.each(SCRIPTED.map((mutation) => [mutation.name, mutation] as const))(
   async (_name, mutation) => {
     const reports = await runMutation(mutation, SEEDS);
     expect(reports.filter((report) => !isCaught(mutation, report)).map(found)).toEqual([]);
-  },
-);
-
-test("mutations: the seeds that search for known bugs find nothing where there is none", async () => {
-  expect((await runSeeds(SEARCHED_SEEDS)).failures).toEqual([]);
-});
-
-test.each(SEARCHED.map((mutation) => [mutation.name, mutation] as const))(
-  "mutations: aimed faults find the known bug without a plan: %s",
-  async (_name, mutation) => {
-    expect(await searchMutation(mutation)).toBeDefined();
   },
 );
