@@ -14,16 +14,18 @@ export class NodeHeadroom {
   readonly work: IdleWork = new IdleWork();
   readonly #watch: HeadroomWatch;
   readonly #unmeasured: HeadroomRecord;
-  #idle: boolean | undefined;
+  /** Whether there was headroom at the last sample and why not, without the measured values. */
+  #summary: string | undefined;
 
   /**
-   * Without `limits` there is never headroom. Calls `changed` when headroom appears or disappears.
+   * Without `limits` there is never headroom. Calls `changed` when headroom appears or disappears,
+   * or an obstacle to it does.
    */
   constructor(runtime: Runtime, limits: ResolvedIdleOptions | undefined, changed: () => void) {
     const sampled = () => {
-      const { idle } = this.#watch;
-      if (idle === this.#idle) return;
-      this.#idle = idle;
+      const summary = [this.#watch.idle, ...this.#watch.obstacles].join();
+      if (summary === this.#summary) return;
+      this.#summary = summary;
       changed();
     };
     const why = [

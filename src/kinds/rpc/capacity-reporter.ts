@@ -4,7 +4,8 @@
  * A task whose call was refused waits for that key to change. So the key is written after a
  * refusal, when capacity returns, and after each further call as long as tasks wait that could
  * start. While it shows that the agent is full it must not change, or those tasks would come back
- * in vain.
+ * in vain. Idle tasks stay away while it shows no headroom, so the reasons for that are kept
+ * current.
  */
 
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
@@ -42,6 +43,7 @@ export class CapacityReporter {
   #mayHaveWaiters = true;
   /** What the key shows. */
   #published: FullFor = "none";
+  #publishedReasons: readonly string[] = [];
 
   /** Call this when a call was refused, or the host's spare capacity has changed. */
   notify(): void {
@@ -100,12 +102,20 @@ export class CapacityReporter {
     const fullFor = free === 0 ? "all" : room.idle ? "none" : "idle tasks";
     // Waiting tasks rely on the key after a refusal, and while it shows a lack of capacity.
     const mustBeCurrent = wasNotified || this.#published !== "none";
-    const isNews = fullFor === "none" || fullFor !== this.#published;
+    const hasOtherReasons = fullFor === "idle tasks" && this.#areNew(room.why, wasNotified);
+    const isNews = fullFor === "none" || fullFor !== this.#published || hasOtherReasons;
     if ((mustBeCurrent && isNews) || (first !== undefined && canStart(first, fullFor))) {
       this.#published = fullFor;
+      this.#publishedReasons = room.why;
       await report({ free, room });
     }
     this.#mayHaveWaiters = first !== undefined || this.#published !== "none";
+  }
+
+  /** Measured values change all the time, so without a notice only a reason's end is news. */
+  #areNew(reasons: readonly string[], wasNotified: boolean): boolean {
+    const published = this.#publishedReasons;
+    return wasNotified ? reasons.join() !== published.join() : reasons.length < published.length;
   }
 }
 
