@@ -1,3 +1,4 @@
+import { SPACE_POLL_MS } from "../../src/broker/space/space-gauge.ts";
 import { del } from "../../src/store/part.ts";
 import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import type { Chance } from "../engine/chance.ts";
@@ -42,7 +43,9 @@ export class Incidents {
     const { process } = actor;
     scheduler.note(`incident: ${kind} ${name} ${ms.toFixed(0)}`);
     this.#network.count(kind);
-    const lastsMs = LOSE_REQUESTS.includes(kind) ? ms + CALL_MS_MAX : ms;
+    // Work that waits for space goes on after the next measurement, and its own next poll.
+    const lagMs = kind === "fill" && this.#network.hasSmallQuota ? 3 * SPACE_POLL_MS : 0;
+    const lastsMs = LOSE_REQUESTS.includes(kind) ? ms + CALL_MS_MAX : ms + lagMs;
     if (OF_ALL.includes(kind)) this.#network.recorder.fault(kind, lastsMs);
     if (OF_ONE.includes(kind)) this.#network.recorder.fault(kind, lastsMs, process?.name ?? name);
     switch (kind) {

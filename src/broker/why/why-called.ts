@@ -222,8 +222,10 @@ function whyBusy(text: string, calls: readonly NodeCall[], remedy: WhyRemedy, no
 }
 
 /** Why a live agent has not taken the task. `room` is its host's headroom for idle tasks. */
-function busyText({ leaving, room }: AgentRecord, free: number | undefined, { when }: TaskView) {
+function busyText(agent: AgentRecord, free: number | undefined, { when }: TaskView) {
+  const { leaving, room, waitingReboots = [] } = agent;
   if (leaving) return "is stopping";
+  if (waitingReboots.length > 0) return "is closed for a reboot, which waits for its running calls";
   if (free === 0) return "is at its concurrency limit";
   if (when === "idle" && room?.idle === false) {
     return `has no capacity for idle tasks: ${room.why.join(", ")}`;
