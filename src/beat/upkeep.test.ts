@@ -317,7 +317,7 @@ test("space: a file at the quota also refuses new tasks, until it was defragment
   const { clock, storage, store, world, signal, fill, end } = setup();
   const loop = runSpaceWatch({ ...world, store, leader: "me" }, signal);
   const refused: boolean[] = [];
-  for (const file of [0.85, 0.95, 0.91, 0.6]) {
+  for (const file of [0.94, 0.99, 0.96, 0.6]) {
     fill(0.3, file);
     await clock.advance(6_000);
     refused.push(storage.get(ADMISSION_KEY) !== undefined);

@@ -14,7 +14,7 @@ import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { adjustAdmission } from "./admission.ts";
-import { bytesMaxOf, type SpaceReading, type Stage } from "./stages.ts";
+import { markOf, type SpaceReading, type Stage } from "./stages.ts";
 
 /** How often whoever waits for space checks again. */
 export const SPACE_POLL_MS = 1_000;
@@ -72,7 +72,7 @@ export class SpaceGauge {
     const bytes = (reading?.usedBytes ?? 0) + this.#unmeasuredBytes + moreBytes;
     // New work would only add to the commits that wait.
     const mustYield = stage === "begin" && this.#waitingCommits > 0;
-    const hasSpace = reading ? bytes < bytesMaxOf(stage, reading) && !mustYield : this.#isKnown;
+    const hasSpace = reading ? bytes < markOf(stage, reading) && !mustYield : this.#isKnown;
     if (!hasSpace) void this.#measure();
     return hasSpace;
   }

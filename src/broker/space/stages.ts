@@ -34,7 +34,7 @@ export interface SpaceReading extends StoreUsage {
 }
 
 /** The used space from which work of this stage waits. */
-export function bytesMaxOf(stage: Stage, { quotaBytes, closedAtBytes = 0 }: SpaceReading): number {
+export function markOf(stage: Stage, { quotaBytes, closedAtBytes = 0 }: SpaceReading): number {
   const reserveFrom = Math.max(CLOSE_SHARE * quotaBytes, closedAtBytes);
   return reserveFrom + RESERVE_SHARES[stage] * (quotaBytes - reserveFrom);
 }

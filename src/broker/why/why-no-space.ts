@@ -6,7 +6,7 @@ import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
 import { usedBytesIn } from "../space/admission.ts";
-import { bytesMaxOf, type Stage, stageOfTake } from "../space/stages.ts";
+import { markOf, type Stage, stageOfTake } from "../space/stages.ts";
 import { OPERATING_STEPS } from "./operating-steps.ts";
 import { because, type WhyReason, withDetails, withStep } from "./reason.ts";
 
@@ -20,7 +20,7 @@ export async function whyNoSpace(
   const usage = admission && (await store.upkeep?.usage());
   if (!admission || !usage) return [];
   const { usedBytes, quotaBytes } = usage;
-  if (usedBytes < bytesMaxOf(stage, { ...usage, closedAtBytes: usedBytesIn(admission) })) return [];
+  if (usedBytes < markOf(stage, { ...usage, closedAtBytes: usedBytesIn(admission) })) return [];
   const ofRunning = stage === "write" ? "Its next write" : "Any further step";
   const subject = task.state?.state === "running" ? ofRunning : "It";
   const used = `${mebibytes(usedBytes)} of ${mebibytes(quotaBytes)} are in use`;

@@ -15,9 +15,9 @@ import { locationText } from "../../task/keys/worker-name.ts";
 import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { viewOf } from "../../task/read/view.ts";
+import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { hasSteps } from "../../task/records/current.ts";
-import type { FailingStep } from "../../task/records/records.ts";
+import type { CancelRecord, FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
@@ -82,15 +82,7 @@ export async function whyRunning(
   const wasReclaimed = !worker && state !== undefined && (await isReclaimed(store, state));
   const hasWorker = worker !== undefined || wasReclaimed;
   if (!hasWorker) reasons.push(whyWorkerGone(task, workers, atNode.length > 0));
-  if (cancel) {
-    const leftMs = cancel.at + cancel.graceMs - now;
-    const end = hasWorker ? "will end within seconds" : "ends when it is released";
-    const left = leftMs > 0 && hasWorker ? `has ${ageText(leftMs)} left to stop` : end;
-    const text =
-      `It was asked to stop ${ageText(now - cancel.at)} ago${byWhom(redacted.cancel ?? {})}; it ` +
-      `${left}`;
-    reasons.push(because("told-to-stop", text));
-  }
+  if (cancel) reasons.push(whyToldToStop(cancel, redacted, now, hasWorker));
   if (worker?.keyWaits?.tasks.includes(id)) {
     const text = "It cannot end, because its worker's codec keeps failing for its data";
     reasons.push(withStep(because("key-missing", text), TASK_STEPS.restoreKey()));
@@ -125,6 +117,14 @@ export async function whyRunning(
     if (noSpace.length === 0) reasons.push(...(await whyNoSpace(store, task, "continue")));
   }
   return hasWorker ? [...reasons, ...atNode] : [...atNode, ...reasons];
+}
+
+function whyToldToStop(cancel: CancelRecord, redacted: TaskView, now: number, hasWorker: boolean) {
+  const leftMs = cancel.at + cancel.graceMs - now;
+  const end = hasWorker ? "will end within seconds" : "ends when it is released";
+  const left = leftMs > 0 && hasWorker ? `has ${ageText(leftMs)} left to stop` : end;
+  const asked = `It was asked to stop ${ageText(now - cancel.at)} ago`;
+  return because("told-to-stop", `${asked}${byWhom(redacted.cancel ?? {})}; it ${left}`);
 }
 
 /** What becomes of a task whose worker no longer renews its lease. */

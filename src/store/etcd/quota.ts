@@ -6,8 +6,8 @@
  * the source is returned so that a display can say so.
  *
  * The metrics are long, and a quota changes only with a restart of the server: so they are read
- * once per {@link KNOWN_MS}. After a failure, and while the server is half full, so that an operator
- * may raise its quota, they are read once per {@link UNKNOWN_MS}.
+ * once per {@link KNOWN_MS}. After a failure, and while the server is half full, so that an
+ * operator may raise its quota, they are read once per {@link UNKNOWN_MS}.
  */
 
 import type { TlsFiles } from "../../base/security/tls-files.ts";

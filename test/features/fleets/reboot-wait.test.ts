@@ -74,6 +74,7 @@ test.each([true, false])("a reboot waits for a format (recorded: %s)", async (re
   const waits = "Its method waits for format (task f1) before it stops agent a";
   expect(await node.why("r1")).toContain(waits);
   expect((await node.why("f1")).join()).not.toContain("waits for");
+  expect((await node.why("f2")).join()).toContain("is closed for a reboot");
   const { lines } = await node.world.drive(node.app.tasks.log("r1"));
   expect(lines).toMatchObject([{ text: expect.stringContaining("waiting for format (task f1)") }]);
 
