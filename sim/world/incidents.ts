@@ -124,7 +124,7 @@ export class Incidents {
     network.usedShare = network.hasSmallQuota ? 0.8 : this.#chance.pick([0.6, 0.85, 0.9]);
     // Work waits only if the store goes on filling after it has begun to refuse tasks.
     if (network.hasSmallQuota) {
-      network.scheduler.after(ms / 3, use(this.#chance.pick([0.83, 0.87, 0.92, 0.97])));
+      network.scheduler.after(ms / 3, use(this.#chance.pick([0.83, 0.86, 0.9, 0.95])));
     }
     network.scheduler.after(ms, use(0));
   }

@@ -27,7 +27,7 @@ import { publish } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { StoreDeniedError } from "../store/store-errors.ts";
-import { type OtherKeys, type StoreUpkeep, usedShare } from "../store/upkeep.ts";
+import { type OtherKeys, type StoreUpkeep, type StoreUsage, usedShare } from "../store/upkeep.ts";
 import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
@@ -40,6 +40,9 @@ const SAMPLE_MS = 10_000;
 const PRESSURE_KEEP_MS = 30_000;
 /** Above this share of the quota, history is kept for {@link PRESSURE_KEEP_MS} only. */
 const PRESSURE_SHARE = 0.5;
+/** With less free space than this, a compaction is done in steps. */
+const COPIED_BYTES_MAX = 128 * 1024 ** 2;
+const STEPS_MAX = 32;
 /** The embedded store trims its own history after five minutes. */
 const EMBEDDED_HISTORY_MS = 300_000 + SAMPLE_MS;
 
@@ -68,6 +71,7 @@ export async function runCompactor(
   }
   const handover = await handoverOf(beat);
   let samples = inheritedSamples(handover, clock);
+  let compactedTo: Revision = 0;
   for (let compactedAt = samples[0]?.at ?? clock.monotonic(); !signal.aborted; ) {
     const revision = await currentRevision(store);
     const now = clock.monotonic();
@@ -85,7 +89,11 @@ export async function runCompactor(
       // Before the attempt, so that one which fails is not repeated at each restart of the loop.
       handover.notes.compactor = forNextLeader;
       if (reasonToKeep) await reportKeptHistory(beat, target, reasonToKeep);
-      else await compactTo(beat, upkeep, target, isHalfFull);
+      else {
+        const steps = revisionsBetween(compactedTo, target.revision, usage);
+        await compactTo(beat, upkeep, { ...target, steps }, isHalfFull);
+        compactedTo = target.revision;
+      }
       compactedAt = now;
       samples = samples.filter(({ at }) => at > target.at);
     }
@@ -115,16 +123,28 @@ export async function historyMsMax(
   return 2 * (compactionMs + SAMPLE_MS);
 }
 
-/** Compacts to a sample, and records whether that was allowed. */
+/**
+ * The revisions at which a compaction pauses. etcd copies each page from which it removes history,
+ * for 1,000 keys at a time, and with large values that can take a small quota to its alarm.
+ */
+function revisionsBetween(from: Revision, to: Revision, usage: StoreUsage | undefined): Revision[] {
+  if (!usage || usedShare(usage) <= PRESSURE_SHARE) return [];
+  const freeBytes = Math.max(1, usage.quotaBytes - usage.usedBytes);
+  const count = Math.min(STEPS_MAX, to - from, Math.ceil(COPIED_BYTES_MAX / freeBytes));
+  const length = Math.max(0, count - 1);
+  return Array.from({ length }, (_, step) => from + Math.floor(((step + 1) * (to - from)) / count));
+}
+
+/** Compacts to a sample by way of its `steps`, and records whether that was allowed. */
 async function compactTo(
   beat: BeatDeps,
   upkeep: StoreUpkeep,
-  sample: Sample,
+  sample: Sample & { readonly steps: readonly Revision[] },
   isHalfFull: boolean,
 ): Promise<void> {
   const { revision } = sample;
   try {
-    await upkeep.compact(revision);
+    for (const step of [...sample.steps, revision]) await upkeep.compact(step);
   } catch (error) {
     if (error instanceof StoreDeniedError) return recordDenialOf(beat, sample, isHalfFull);
     throw error;

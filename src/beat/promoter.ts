@@ -21,6 +21,7 @@ import { endOverdue, overdueState } from "../broker/moves/overdue.ts";
 import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.ts";
 import { stayDeferredPart } from "../broker/retry/deferral.ts";
 import { SpaceGauge } from "../broker/space/space-gauge.ts";
+import type { Stage } from "../broker/space/stages.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { readInBatches } from "../store/bounded-reads.ts";
 import type { Part } from "../store/part.ts";
@@ -44,34 +45,39 @@ const READS_AT_ONCE = 32;
 export async function runPromoter(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const space = new SpaceGauge(beat.store, beat, "promoter");
   const store = space.guard(beat.store, signal);
+  const untilAllowed = async (stage: Stage) => {
+    while (!space.allows(stage) && !signal.aborted) {
+      await within(space.nextReading() ?? Promise.resolve(), { signals: [signal] });
+    }
+  };
+  let isSkipping = false;
   const index = {
     name: "promoter",
     range: dueRange,
     timeOf: dueTime,
     priorityOf: (entry: Entry) => readOr(entry, decodeDue)?.priority ?? DEFAULT_PRIORITY,
-    handle: async (entries: readonly Entry[], now: number) => {
-      const fitting = withSpaceFor(entries, space, now);
-      const allHandled = await promote(store, fitting, now);
-      if (fitting.length === entries.length) return allHandled;
-      await within(space.nextReading() ?? Promise.resolve(), { signals: [signal] });
-      return false;
+    handle: async (entries: readonly Entry[], now: number, rescan: () => void) => {
+      await untilAllowed("continue");
+      // A promotion adds a state record, which makes a small task a quarter larger. So a backlog of
+      // those could fill the store before any has run. They are skipped, and keep their order.
+      if (!isSkipping && !space.allows("queue")) {
+        isSkipping = true;
+        void untilAllowed("queue").then(() => {
+          isSkipping = false;
+          rescan();
+        });
+      }
+      return promote(store, isSkipping ? entries.filter((due) => !isNew(due, now)) : entries, now);
     },
   };
   await space.untilKnown();
   return runTimedIndex(beat.store, beat, index, signal);
 }
 
-/**
- * The entries that a nearly full store has space for. A promotion adds a state record, which makes
- * a small task a quarter larger. So a backlog of those could fill the store before any has run.
- */
-function withSpaceFor(entries: readonly Entry[], space: SpaceGauge, now: number): readonly Entry[] {
-  if (space.allows("queue")) return entries;
-  if (!space.allows("continue")) return [];
-  return entries.filter((due) => {
-    const spec = copyIn(due, now);
-    return !spec || spec.parent !== undefined;
-  });
+/** Whether an entry holds a small task that has not begun. */
+function isNew(due: Entry, now: number): boolean {
+  const spec = copyIn(due, now);
+  return spec !== undefined && spec.parent === undefined;
 }
 
 /** Promotes the tasks of due entries. Returns whether all entries were handled. */

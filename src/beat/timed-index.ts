@@ -40,9 +40,9 @@ export interface TimedIndex extends IndexOrder {
   readonly name: string;
   /**
    * Handles due entries. Resolves to false if some could not be handled; these are passed on again
-   * after a second.
+   * after a second. For entries that have to wait longer, call `rescan` when they can go on.
    */
-  handle(entries: readonly Entry[], now: number): Promise<boolean>;
+  handle(entries: readonly Entry[], now: number, rescan: () => void): Promise<boolean>;
   /** The time at which the scan after a new watch begins. Default: 0, the first entry. */
   rescanFrom?(now: number): Promise<number>;
 }
@@ -78,6 +78,8 @@ class IndexLoops {
   #nextEntryAt: number | undefined;
   /** When the loop will read the index next. `NEVER` during a scan, so any new entry lowers it. */
   #wakeAt = NEVER;
+  /** Counts the requests to begin again at the first entry, which end the scan under way. */
+  #rescans = 0;
   /** The current watch, which reports every new entry with a time up to `until`. */
   #watch: { readonly until: number; end(): void } | undefined;
 
@@ -147,6 +149,11 @@ class IndexLoops {
     }
   }
 
+  readonly #rescan = (): void => {
+    this.#rescans += 1;
+    this.#onEntry(0);
+  };
+
   /** Called for a new entry, or if there may be entries from this time on. */
   #onEntry(time: number): void {
     this.#scanFrom = Math.min(this.#scanFrom, time);
@@ -182,12 +189,15 @@ class IndexLoops {
     const end = clock.now() + SCAN_LENGTH_MS_MAX;
     const backlog = new Backlog(this.#store, this.#index, from);
     let allHandled = true;
+    const rescans = this.#rescans;
     while (!signal.aborted && backlog.mayHoldMore) {
       if (clock.now() >= end) return { allHandled, resumeAt: backlog.earliest() };
       const now = clock.now();
       await backlog.readUntil(now);
+      if (this.#rescans !== rescans) break;
       const entries = backlog.take();
-      if (entries.length > 0) allHandled = (await this.#index.handle(entries, now)) && allHandled;
+      if (entries.length === 0) continue;
+      allHandled = (await this.#index.handle(entries, now, this.#rescan)) && allHandled;
     }
     return { allHandled };
   }

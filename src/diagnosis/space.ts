@@ -6,9 +6,10 @@
 
 import { mebibytes } from "../base/text/mebibytes.ts";
 import { isOverdue, readDenied } from "../beat/denied-compaction.ts";
+import { isFileNearQuota, OPEN_SHARE } from "../broker/space/admission.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { Store } from "../store/store.ts";
-import type { StoreUsage } from "../store/upkeep.ts";
+import { type StoreUsage, usedShare } from "../store/upkeep.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 
@@ -76,7 +77,11 @@ export function spaceFindings(
       ...ofTasks,
       QUOTA_FLAG,
     ];
-    return [error("store-full", { headline, ...otherCause, details }, advice)];
+    const isMostlyFree =
+      usage !== undefined && usedShare(usage) < OPEN_SHARE && isFileNearQuota(usage);
+    if (!isMostlyFree) return [error("store-full", { headline, ...otherCause, details }, advice)];
+    const ofFile = [`etcd's file takes ${mebibytes(usage.fileBytes)}, and never shrinks by itself`];
+    return [error("store-full", { headline, details: ofFile }, OPERATING_STEPS.defragment())];
   }
   if (!usage || !used) return [];
   if (usage.usedBytes < FILLING_SHARE * usage.quotaBytes) return [ok("space", used)];

@@ -13,10 +13,14 @@ export class SmallQuota {
   quotaBytes: number;
   /** What other programs have stored. */
   foreignBytes = 0;
+  /** The size of the file. Default: that of its content. */
+  fileBytes: number | undefined;
   /** The largest share of the quota that was ever in use. */
   peak = 0;
   /** The keys of all applied writes, in order. */
   readonly written: string[] = [];
+  /** The revisions of all compactions. */
+  readonly compactions: Revision[] = [];
   readonly #world: World;
   readonly #sizes = new Map<string, number>();
   #history: { readonly revision: Revision; readonly bytes: number }[] = [];
@@ -50,7 +54,7 @@ export class SmallQuota {
   readonly #usage = async () => {
     this.#recent = this.#recent.filter(({ at }) => at > this.#world.clock.monotonic() - LAG_MS);
     const usedBytes = this.#ownBytes + this.foreignBytes - sumOf(this.#recent);
-    return { usedBytes, fileBytes: usedBytes, quotaBytes: this.quotaBytes };
+    return { usedBytes, fileBytes: this.fileBytes ?? usedBytes, quotaBytes: this.quotaBytes };
   };
 
   #apply(write: Write, revision: Revision): void {
@@ -72,6 +76,7 @@ export class SmallQuota {
   }
 
   #compact(to: Revision): void {
+    this.compactions.push(to);
     this.#ownBytes -= sumOf(this.#history.filter(({ revision }) => revision <= to));
     this.#history = this.#history.filter(({ revision }) => revision > to);
   }

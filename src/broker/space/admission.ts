@@ -33,7 +33,8 @@ import { encodeRecord } from "../../task/records/records.ts";
 
 /** From this share of the quota on, new tasks are refused. */
 export const CLOSE_SHARE = 0.8;
-const OPEN_SHARE = 0.7;
+/** Below this share, they are accepted again. */
+export const OPEN_SHARE = 0.7;
 /**
  * The gap to keep between file and quota: three of the largest commits, or the following share of
  * the quota if that is less.
@@ -93,9 +94,12 @@ async function close(store: Store, record: AdmissionRecord): Promise<void> {
 
 /** Whether less than `shareMax` is used, and the file is not near the quota. */
 function hasSpace(usage: StoreUsage, shareMax: number): boolean {
-  const { fileBytes, quotaBytes } = usage;
-  const reserve = Math.min(FILE_RESERVE_BYTES, FILE_RESERVE_SHARE * quotaBytes);
-  return usedShare(usage) < shareMax && fileBytes < quotaBytes - reserve;
+  return usedShare(usage) < shareMax && !isFileNearQuota(usage);
+}
+
+/** Whether new tasks are refused until etcd is defragmented. */
+export function isFileNearQuota({ fileBytes, quotaBytes }: StoreUsage): boolean {
+  return fileBytes >= quotaBytes - Math.min(FILE_RESERVE_BYTES, FILE_RESERVE_SHARE * quotaBytes);
 }
 
 function announce(accepting: boolean, usage: StoreUsage | undefined): void {

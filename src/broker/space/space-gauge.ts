@@ -13,8 +13,8 @@ import { within } from "../../base/async/within.ts";
 import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { PartResult, Store } from "../../store/store.ts";
-import { adjustAdmission } from "./admission.ts";
-import { markOf, type SpaceReading, type Stage } from "./stages.ts";
+import { adjustAdmission, CLOSE_SHARE } from "./admission.ts";
+import { fitsFile, isBelowMark, isQuotaExceeded, type SpaceReading, type Stage } from "./stages.ts";
 
 /** How often whoever waits for space checks again. */
 export const SPACE_POLL_MS = 1_000;
@@ -32,6 +32,19 @@ const ASSUMED_FREE_SHARE = 0.05;
 /** What etcd stores with each put or deletion, besides key and value. */
 const WRITE_OVERHEAD_BYTES = 100;
 
+/**
+ * A compaction rewrites the pages of recent writes, and with large values it finds few free places
+ * for them. So this share of what the store has grown by within that time counts twice.
+ */
+const WASTE_SHARE = 0.25;
+const UNCOMPACTED_MS = 45_000;
+
+interface Sample {
+  /** By the monotonic clock. */
+  readonly at: number;
+  readonly usedBytes: number;
+}
+
 /** The space in a store, as one writer knows it. */
 export class SpaceGauge {
   readonly #store: Store;
@@ -43,6 +56,10 @@ export class SpaceGauge {
   #isKnown: boolean;
   #unmeasuredBytes = 0;
   #waitingCommits = 0;
+  /** Recent measurements with no lower one after them, oldest first. */
+  #lows: readonly Sample[] = [];
+  /** By how much the next compactions may enlarge the file. */
+  #wasteBytes = 0;
   /** By the monotonic clock. */
   #staleAt = 0;
   /** The reading is from before a time without writes. */
@@ -58,9 +75,11 @@ export class SpaceGauge {
     this.#isKnown = !this.#mayHaveQuota;
   }
 
-  /** Whether the store refuses new tasks. */
+  /** Whether the store refuses new tasks, or is about to. */
   get isNearlyFull(): boolean {
-    return this.#reading?.closedAtBytes !== undefined;
+    if (!this.#reading) return false;
+    const { closedAtBytes, usedBytes, quotaBytes } = this.#reading;
+    return closedAtBytes !== undefined || usedBytes + this.#wasteBytes >= CLOSE_SHARE * quotaBytes;
   }
 
   /**
@@ -69,12 +88,17 @@ export class SpaceGauge {
    */
   allows(stage: Stage, moreBytes = 0): boolean {
     const reading = this.#reading;
-    const bytes = (reading?.usedBytes ?? 0) + this.#unmeasuredBytes + moreBytes;
-    // New work would only add to the commits that wait.
-    const mustYield = stage === "begin" && this.#waitingCommits > 0;
-    const hasSpace = reading ? bytes < markOf(stage, reading) && !mustYield : this.#isKnown;
+    const hasSpace = reading ? this.#hasSpace(reading, stage, moreBytes) : this.#isKnown;
     if (!hasSpace) void this.#measure();
     return hasSpace;
+  }
+
+  #hasSpace(reading: SpaceReading, stage: Stage, moreBytes: number): boolean {
+    if (isQuotaExceeded(reading)) return true;
+    // New work would only add to the commits that wait.
+    if (stage === "begin" && this.#waitingCommits > 0) return false;
+    const bytes = this.#unmeasuredBytes + moreBytes;
+    return isBelowMark(stage, reading, bytes + this.#wasteBytes) && fitsFile(reading, bytes);
   }
 
   /**
@@ -127,7 +151,7 @@ export class SpaceGauge {
   }
 
   get #unmeasuredMax(): number {
-    if (!this.#reading) return Number.POSITIVE_INFINITY;
+    if (!this.#reading || isQuotaExceeded(this.#reading)) return Number.POSITIVE_INFINITY;
     const { quotaBytes, usedBytes } = this.#reading;
     const assumedFree = this.#wasSilent ? ASSUMED_FREE_SHARE * quotaBytes : quotaBytes;
     return UNMEASURED_SHARE_MAX * Math.min(quotaBytes - usedBytes, assumedFree);
@@ -164,16 +188,25 @@ export class SpaceGauge {
   async #read(bytes: number): Promise<void> {
     const { clock } = this.#runtime;
     try {
-      const usage = await this.#store.upkeep?.usage();
+      const usage = await this.#store.upkeep?.usage({ fresh: true });
       const who = { at: clock.now(), leader: this.#owner };
       const closedAtBytes = usage && (await adjustAdmission(this.#store, usage, who));
       this.#reading = usage && { ...usage, closedAtBytes };
+      if (usage) this.#noteGrowth(usage.usedBytes);
     } catch {
       // The last reading stays. The owner's own calls report a store that does not answer.
     }
     this.#unmeasuredBytes -= bytes;
     this.#wasSilent = false;
     this.#staleAt = clock.monotonic() + (this.#reading ? READING_MS_MAX : WITHOUT_QUOTA_MS);
+  }
+
+  #noteGrowth(usedBytes: number): void {
+    const now = this.#runtime.clock.monotonic();
+    const isLowerAndRecent = (low: Sample) =>
+      low.usedBytes < usedBytes && low.at > now - UNCOMPACTED_MS;
+    this.#lows = [...this.#lows.filter(isLowerAndRecent), { at: now, usedBytes }];
+    this.#wasteBytes = WASTE_SHARE * (usedBytes - (this.#lows[0] as Sample).usedBytes);
   }
 }
 

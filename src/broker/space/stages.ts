@@ -4,9 +4,12 @@
  *
  * The *reserve* is the space that was left when the store began to refuse new tasks
  * (`admission.ts`). That is normally the last 20 % of the quota. It is less if producers have
- * filled the store while no process measured it, and their backlog must be able to run too.
+ * filled the store while no process measured it, and their backlog must be able to run too. The
+ * end of the reserve stays free, because a compaction needs space, and so the file outgrows its
+ * content.
  */
 
+import { COMMIT_BYTES_MAX } from "../../store/limits.ts";
 import type { StoreUsage } from "../../store/upkeep.ts";
 import { hasBegun } from "../../task/records/current.ts";
 import type { Counts, ReadyRecord } from "../../task/records/records.ts";
@@ -16,13 +19,15 @@ import { CLOSE_SHARE } from "./admission.ts";
 const RESERVE_SHARES = {
   /** The Beat queues a delayed task that has not begun: normally up to 82 % of the quota. */
   queue: 0.1,
-  /** A worker takes a task that has not begun: 85 %. */
-  begin: 0.25,
-  /** A worker takes any other task, or a workflow starts a step: 90 %. */
-  continue: 0.5,
-  /** A running attempt writes, or the Beat ends an overdue task: 95 %. */
-  write: 0.75,
+  /** A worker takes a task that has not begun: 84 %. */
+  begin: 0.2,
+  /** A worker takes any other task, or a workflow starts a step: 88 %. */
+  continue: 0.4,
+  /** A running attempt writes, or the Beat ends an overdue task: 92 %. */
+  write: 0.6,
 } as const;
+
+const FILE_GAP_SHARE = 0.01;
 
 /** A stage of work. */
 export type Stage = keyof typeof RESERVE_SHARES;
@@ -33,10 +38,26 @@ export interface SpaceReading extends StoreUsage {
   readonly closedAtBytes: number | undefined;
 }
 
-/** The used space from which work of this stage waits. */
-export function markOf(stage: Stage, { quotaBytes, closedAtBytes = 0 }: SpaceReading): number {
+/** The gap that work leaves between file and quota, for leases, heartbeats and operators. */
+export function fileGapOf({ quotaBytes }: StoreUsage): number {
+  return Math.min(COMMIT_BYTES_MAX, FILE_GAP_SHARE * quotaBytes);
+}
+
+/** Whether the space in use, with `moreBytes`, is below the mark of this stage. */
+export function isBelowMark(stage: Stage, reading: SpaceReading, moreBytes = 0): boolean {
+  const { usedBytes, quotaBytes, closedAtBytes = 0 } = reading;
   const reserveFrom = Math.max(CLOSE_SHARE * quotaBytes, closedAtBytes);
-  return reserveFrom + RESERVE_SHARES[stage] * (quotaBytes - reserveFrom);
+  return usedBytes + moreBytes < reserveFrom + RESERVE_SHARES[stage] * (quotaBytes - reserveFrom);
+}
+
+/** Whether etcd accepts `moreBytes`, which it adds to the file's size, however much is free. */
+export function fitsFile(usage: StoreUsage, moreBytes: number): boolean {
+  return usage.fileBytes + moreBytes < usage.quotaBytes - fileGapOf(usage);
+}
+
+/** A file beyond the quota shows that the figure is wrong, or else etcd itself refuses writes. */
+export function isQuotaExceeded({ fileBytes, quotaBytes }: StoreUsage): boolean {
+  return fileBytes > quotaBytes;
 }
 
 /** The stage of a take. A step has begun with its workflow. */

@@ -225,7 +225,7 @@ function whyBusy(text: string, calls: readonly NodeCall[], remedy: WhyRemedy, no
 function busyText(agent: AgentRecord, free: number | undefined, { when }: TaskView) {
   const { leaving, room, waitingReboots = [] } = agent;
   if (leaving) return "is stopping";
-  if (waitingReboots.length > 0) return "is closed for a reboot, which waits for its running calls";
+  if (waitingReboots.length > 0) return "is closed for a reboot";
   if (free === 0) return "is at its concurrency limit";
   if (when === "idle" && room?.idle === false) {
     return `has no capacity for idle tasks: ${room.why.join(", ")}`;

@@ -6,7 +6,14 @@ import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
 import { usedBytesIn } from "../space/admission.ts";
-import { markOf, type Stage, stageOfTake } from "../space/stages.ts";
+import {
+  fileGapOf,
+  fitsFile,
+  isBelowMark,
+  isQuotaExceeded,
+  type Stage,
+  stageOfTake,
+} from "../space/stages.ts";
 import { OPERATING_STEPS } from "./operating-steps.ts";
 import { because, type WhyReason, withDetails, withStep } from "./reason.ts";
 
@@ -18,18 +25,20 @@ export async function whyNoSpace(
 ): Promise<WhyReason[]> {
   const admission = store.upkeep && (await store.get(ADMISSION_KEY));
   const usage = admission && (await store.upkeep?.usage());
-  if (!admission || !usage) return [];
-  const { usedBytes, quotaBytes } = usage;
-  if (usedBytes < markOf(stage, { ...usage, closedAtBytes: usedBytesIn(admission) })) return [];
+  if (!admission || !usage || isQuotaExceeded(usage)) return [];
+  const isBelow = isBelowMark(stage, { ...usage, closedAtBytes: usedBytesIn(admission) });
+  // The size of the write that waits is not known here.
+  if (isBelow && fitsFile(usage, fileGapOf(usage))) return [];
   const ofRunning = stage === "write" ? "Its next write" : "Any further step";
   const subject = task.state?.state === "running" ? ofRunning : "It";
-  const used = `${mebibytes(usedBytes)} of ${mebibytes(quotaBytes)} are in use`;
-  const reason = because(
-    "no-space",
-    `${subject} is waiting for space in the store: ${used}`,
-    "etask doctor",
-  );
-  const freed = "Space is freed as history is compacted and ended tasks are removed";
+  const quota = mebibytes(usage.quotaBytes);
+  const size = isBelow
+    ? `etcd's file takes ${mebibytes(usage.fileBytes)} of ${quota}`
+    : `${mebibytes(usage.usedBytes)} of ${quota} are in use`;
+  const text = `${subject} is waiting for space in the store: ${size}`;
+  const reason = because("no-space", text, "etask doctor");
+  if (isBelow) return [withStep(reason, OPERATING_STEPS.defragment())];
+  const freed = "It goes on by itself once history is compacted or ended tasks are removed";
   return [withStep(withDetails(reason, [freed]), OPERATING_STEPS.raiseQuota())];
 }
 

@@ -74,6 +74,9 @@ export async function whyWaiting(
   const snapshot = { settings, workers: await readWorkers(store), running, readsLeases: true };
   const reasons = await obstaclesTo(store, now, task, snapshot, ahead);
   if (reasons.length > 0) return reasons;
+  // It may be behind a task that has not begun.
+  const noSpace = ahead.count > 0 ? await whyNoSpace(store, task, "begin") : [];
+  if (noSpace.length > 0) return noSpace;
   return [{ ...NEXT, text: `${NEXT.text}${aheadText(ahead)}` }];
 }
 
@@ -185,7 +188,7 @@ function withFreeSlot(workers: readonly LiveWorker[], running: readonly RunningT
 /**
  * The reason if every worker with a free slot reports that it may not start the task. A worker
  * takes nothing beside a task that is suspected of crashing workers (`beside-suspect`), and may
- * keep a slot free of idle tasks (`spare-place`).
+ * keep a slot free of idle tasks (`spare-place`). It waits early in a store that grows fast.
  */
 function heldBackReason(
   workers: readonly LiveWorker[],
@@ -193,7 +196,9 @@ function heldBackReason(
   isIdle: boolean,
 ): WhyReason | undefined {
   const isHeld = ({ obstacle }: LiveWorker) =>
-    obstacle?.code === "beside-suspect" || (isIdle && obstacle?.code === "spare-place");
+    obstacle?.code === "beside-suspect" ||
+    obstacle?.code === "no-space" ||
+    (isIdle && obstacle?.code === "spare-place");
   const free = withFreeSlot(workers, running);
   if (free.length === 0 || !free.every(isHeld)) return undefined;
   const each = free.map(({ id, obstacle }) => `worker ${id} ${obstacle?.text}`);

@@ -126,7 +126,7 @@ export class RebootGate {
       const stopped = others.filter(({ signal }) => signal.aborted);
       const lastGraceEnd = Math.max(now, ...stopped.map((other) => this.#graceEndOf(other, now)));
       if (running.length === 0 && lastGraceEnd === now) return;
-      if (running.length > 0 && now >= giveUpAt) throw stillRunning(running, withinMs);
+      if (running.length > 0 && now >= giveUpAt) throw stillRunning(call, running, withinMs);
 
       const ms = Math.min((running.length > 0 ? giveUpAt : lastGraceEnd) - now, call.msToExpiry);
       const signals = [call, ...running].map(({ signal }) => signal);
@@ -162,9 +162,13 @@ export class RebootGate {
   }
 }
 
-function stillRunning(calls: readonly ServedCall[], withinMs: number): AgentInUseError {
+/** The error is final if the task has an expiry, which a later attempt would ignore. */
+function stillRunning(own: ServedCall, calls: readonly ServedCall[], withinMs: number) {
   const why = `after ${ageText(withinMs)} it still runs ${namesOf(calls)}`;
-  return new AgentInUseError(`The agent was not ended, because ${why}. ${REMEDY}`, false);
+  return new AgentInUseError(
+    `The agent was not ended, because ${why}. ${REMEDY}`,
+    Number.isFinite(own.msToExpiry),
+  );
 }
 
 /** The error is final, because a later attempt has no expiry, and would reboot too late. */

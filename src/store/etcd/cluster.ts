@@ -3,6 +3,7 @@
  * configured servers, and discovers the other members of the cluster. A *hazard* is a known defect
  * of an etcd version, and a *learner* is a member that does not vote yet.
  */
+import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { StoreRefusedError, StoreUnavailableError } from "../store-errors.ts";
@@ -21,6 +22,8 @@ import {
   ServerStatusReader,
 } from "./server-status.ts";
 
+/** After the first server has reported its usage, the others get this long. */
+const OTHER_MEMBERS_MS = 200;
 /** The interval between reads of the member list, and the shortest one after a failure. */
 const REFRESH_MS = 60_000;
 const REFRESH_MS_MIN = 5_000;
@@ -102,17 +105,25 @@ export class Cluster {
    *
    * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when no server responds.
    */
-  async usage(): Promise<StoreUsage | undefined> {
-    const asked = this.#pool.usable.map((endpoint) => this.#servers.usage(endpoint));
-    const outcomes = await Promise.allSettled(asked);
-    const answers = outcomes.filter((each) => each.status === "fulfilled");
-    const refusal = outcomes.find((each) => each.status === "rejected");
+  async usage(fresh: boolean): Promise<StoreUsage | undefined> {
+    const answers: (StoreUsage | undefined)[] = [];
+    const refusals: unknown[] = [];
+    const asked = this.#pool.usable.map((endpoint) => this.#servers.usage(endpoint, fresh));
+    const noted = asked.map((usage) =>
+      usage.then(
+        (each) => answers.push(each),
+        (error) => refusals.push(error),
+      ),
+    );
+    await Promise.any(asked).catch(() => {});
+    // Workers wait for this, so a frozen member must not hold it up.
+    await within(Promise.all(noted), { ms: OTHER_MEMBERS_MS, clock: this.#options.clock });
     if (answers.length === 0) {
-      if (isDenied(refusal?.reason)) return;
+      if (isDenied(refusals[0])) return;
       const text = "No etcd server reported its space usage.";
-      throw new StoreUnavailableError(text, "no", refusal?.reason);
+      throw new StoreUnavailableError(text, "no", refusals[0]);
     }
-    const usages = answers.flatMap(({ value }) => value ?? []);
+    const usages = answers.filter((usage) => usage !== undefined);
     return usages.sort((a, b) => usedShare(b) - usedShare(a))[0];
   }
 

@@ -280,9 +280,9 @@ export class EtcdStore implements Store, StoreUpkeep {
     }
   }
 
-  async usage(): Promise<StoreUsage | undefined> {
+  async usage(options?: { readonly fresh?: boolean }): Promise<StoreUsage | undefined> {
     this.#requireOpen();
-    return this.#cluster.usage();
+    return this.#cluster.usage(options?.fresh === true);
   }
 
   /** The status of each known server, for people. */

@@ -67,7 +67,8 @@ export class ServerStatusReader {
   }
 
   /** Usage of the server; `undefined` if it has no quota. @throws like {@link ask} */
-  async usage(endpoint: Endpoint): Promise<StoreUsage | undefined> {
+  async usage(endpoint: Endpoint, fresh: boolean): Promise<StoreUsage | undefined> {
+    if (fresh) this.#metrics.delete(endpoint);
     const { dbSize: fileBytes, dbSizeInUse, dbSizeQuota } = await this.ask(endpoint);
     const { bytes } = await this.#quotas.of(endpoint, dbSizeQuota, dbSizeInUse);
     return bytes === undefined

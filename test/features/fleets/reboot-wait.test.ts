@@ -128,6 +128,16 @@ test.each(["running", "cancelled"])(
   },
 );
 
+test("a reboot with an expiry that gives up is not retried, since that could be too late", async () => {
+  await using node = await openNode();
+  await node.begin("format", "f1");
+  await node.begin("reboot", "r1", { within: "2s" }, { expiresIn: "5s", retry: node.retry });
+  await node.pass(8_000);
+  node.end("f1");
+  expect(await node.settle("r1")).toMatchObject({ error: { code: "AGENT_IN_USE" } });
+  expect(node.rebooted).toEqual([]);
+});
+
 test.each(["before", "during"])("a call that is cancelled %s the wait gets 10 s", async (when) => {
   await using node = await openNode();
   const cancel = () => node.world.drive(node.app.tasks.handle("f1").cancel());

@@ -67,8 +67,8 @@ describe("a backlog that needs twice the quota ends, and never fills the store",
     await world.drive(job.delayMany(range(100)));
     await world.drive(app.createWorker({ queues: ["default", "other"], concurrency: 2 }).start());
     await world.until(() => ended === 100);
-    expect(quota.peak).toBeGreaterThan(0.84);
-    expect(quota.peak).toBeLessThan(0.96);
+    expect(quota.peak).toBeGreaterThan(0.7);
+    expect(quota.peak).toBeLessThan(0.93);
   });
 });
 
@@ -107,7 +107,7 @@ test.each([0.81, 0.93])("a backlog that has filled %d of the quota runs", async 
   await world.until(() => order.delay("").then(Boolean, () => false));
 });
 
-test("above 85 %, work that has begun goes on, and new work waits without a write", async () => {
+test("above 84 %, work that has begun goes on, and new work waits without a write", async () => {
   await using world = createWorld();
   const limit = { running: 5, key: (to: string) => to };
   const mail = defineTask({ name: "mail", limit, run: (to: string) => to });
@@ -130,7 +130,7 @@ test("above 85 %, work that has begun goes on, and new work waits without a writ
   // The Beat measures the store for its promotions after the first one.
   await world.drive(plain.delay(undefined, { in: "20s" }));
   const delayed = await world.drive(plain.delay(undefined, { in: "30s" }));
-  await fillTo(0.87);
+  await fillTo(0.86);
   // A worker measures the store when it starts, and when it writes.
   await world.drive(app.tasks.signal(begun.id, "go"));
   await world.drive(first.stop());
@@ -167,7 +167,7 @@ test("above 85 %, work that has begun goes on, and new work waits without a writ
   await world.drive(Promise.all(all.map((handle) => handle.result({ timeout: "5s" }))));
 });
 
-test("above 90 %, a workflow waits before its next step, and keeps its attempt", async () => {
+test("above 88 %, a workflow waits before its next step, and keeps its attempt", async () => {
   await using world = createWorld();
   const ran: string[] = [];
   const flow = defineTask({
@@ -181,7 +181,7 @@ test("above 90 %, a workflow waits before its next step, and keeps its attempt",
   const { app, quota, fillTo, why } = await open(world, [flow]);
   await world.drive(app.createWorker().start());
   const handle = await world.drive(flow.delay(undefined));
-  await fillTo(0.92);
+  await fillTo(0.9);
   await world.clock.advance("1m");
   const ranBefore = [...ran];
   expect(ranBefore.length).toBeLessThan(3);
@@ -190,14 +190,14 @@ test("above 90 %, a workflow waits before its next step, and keeps its attempt",
   expect(ran).toEqual(ranBefore);
   expect(quota.written.filter((key) => key.includes(handle.id))).toEqual([]);
   expect((await why(handle.id))[0]).toMatchObject({ code: "no-space" });
-  quota.fillTo(0.87);
+  quota.fillTo(0.86);
   await world.drive(handle.result());
   expect(ran).toEqual(STEPS);
   expect(await handle.state()).toMatchObject({ attempt: 1 });
 });
 
 test.each(["there is space", "its worker stops"])(
-  "above 95 %%, a result waits until %s",
+  "above its mark, a result waits until %s",
   async (until) => {
     await using world = createWorld();
     const held = defineHeldTask<number>("held");
@@ -213,9 +213,9 @@ test.each(["there is space", "its worker stops"])(
       await world.clock.advance("10s");
     }
     expect([await stateOf("a"), await stateOf("b")]).toEqual(["succeeded", "running"]);
-    if (until === "there is space") quota.fillTo(0.93);
+    if (until === "there is space") quota.fillTo(0.9);
     else await world.drive(worker.stop());
-    await world.clock.advance("2s");
+    await world.clock.advance(until === "there is space" ? "1m" : 0);
     expect(await app.tasks.get("b")).toMatchObject({ state: "succeeded", attempt: 1 });
   },
 );
@@ -265,7 +265,7 @@ test("why names the space for a workflow whose timer, child or first step waits 
   const ids = ["child", "timer", "step"];
   for (const id of ids) await world.drive(flow.delay(id, { id }));
   await world.drive(flow.delay("measures the store", { in: "18s" }));
-  await fillTo(0.92);
+  await fillTo(0.9);
   await world.drive(app.createWorker({ queues: ["other"] }).start());
   await world.clock.advance("2m");
   for (const id of ids) {
@@ -275,4 +275,62 @@ test("why names the space for a workflow whose timer, child or first step waits 
   }
   quota.fillTo(0);
   await world.drive(Promise.all(ids.map((id) => app.tasks.handle(id).result({ timeout: "5s" }))));
+});
+
+test("timers pass many delayed tasks that wait, which then start in order", async () => {
+  await using world = createWorld();
+  const ran: number[] = [];
+  const job = defineTask({ name: "job", limit: { running: 1 }, run: (n: number) => ran.push(n) });
+  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.sleep("nap", "2m") });
+  const { app, quota, fillTo } = await open(world, [job, flow], 100 * QUOTA);
+  await world.drive(app.createWorker().start());
+  await world.drive(job.delay(-1, { in: "20s" }));
+  await world.drive(job.delayMany(range(900), { in: "90s" }));
+  const handle = await world.drive(flow.delay(undefined));
+  await fillTo(0.83);
+  await world.drive(handle.result({ timeout: "2m" }));
+  expect(ran).toEqual([-1]);
+  quota.fillTo(0.81);
+  await world.clock.advance("3s");
+  expect(ran).toEqual([-1, ...range(900)]);
+});
+
+test("work waits while the file is at the quota, and why and doctor advise a defrag", async () => {
+  await using world = createWorld();
+  const job = defineTask({ name: "job", run: () => RESULT });
+  const { app, quota, why } = await open(world, [job]);
+  const handle = await world.drive(job.delay());
+  quota.fileBytes = 0.995 * QUOTA;
+  await world.drive(app.createWorker().start());
+  await world.clock.advance("1m");
+  const advice = { hint: "Defragment the member." };
+  expect(await why(handle.id)).toMatchObject([{ code: "no-space", ...advice }]);
+  const findings = await world.drive(diagnose(quota.decorate(world.storage.open()), world.clock));
+  expect(findings.find(({ code }) => code === "store-full")).toMatchObject(advice);
+  quota.fileBytes = undefined;
+  await world.drive(handle.result({ timeout: "3s" }));
+});
+
+test("a quota that the store has outgrown is taken to be wrong, and holds up no work", async () => {
+  await using world = createWorld();
+  const job = defineTask({ name: "job", run: () => RESULT });
+  const { app, quota } = await open(world, [job]);
+  const handle = await world.drive(job.delay());
+  quota.fillTo(1.2);
+  await world.drive(app.createWorker().start());
+  await world.drive(handle.result({ timeout: "3s" }));
+});
+
+test.each([
+  [QUOTA, true],
+  [500 * QUOTA, false],
+])("history in a quota of %d bytes is compacted in steps: %s", async (bytes, isInSteps) => {
+  await using world = createWorld();
+  const job = defineTask({ name: "job", run: () => {} });
+  const { app, quota } = await open(world, [job], bytes);
+  quota.fillTo(0.6);
+  for (const _ of range(50)) await world.drive(job.delay());
+  app.createBeat().start();
+  await world.until(() => quota.compactions.some((revision) => revision > 50));
+  expect(quota.compactions.length > 1).toBe(isInSteps);
 });
