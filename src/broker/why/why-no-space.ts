@@ -38,7 +38,7 @@ export async function whyNoSpace(
   const text = `${subject} is waiting for space in the store: ${size}`;
   const reason = because("no-space", text, "etask doctor");
   if (isBelow) return [withStep(reason, OPERATING_STEPS.defragment())];
-  const freed = "It goes on by itself once history is compacted or ended tasks are removed";
+  const freed = "Space is freed only as history is compacted and ended tasks are removed";
   return [withStep(withDetails(reason, [freed]), OPERATING_STEPS.raiseQuota())];
 }
 

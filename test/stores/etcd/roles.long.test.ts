@@ -7,6 +7,7 @@ import { systemRandom } from "../../../src/base/values/random.ts";
 import { runCompactor } from "../../../src/beat/compactor.ts";
 import { runHeartbeat } from "../../../src/beat/heartbeat.ts";
 import { openStore } from "../../../src/store/open-store.ts";
+import { put } from "../../../src/store/part.ts";
 import { ensureLayout } from "../../../src/task/records/meta.ts";
 import { jsonLines, makeSandbox } from "../../features/cli/command.ts";
 import { type EtcdServer, type EtcdServerOptions, startEtcd } from "../../support/etcd-server.ts";
@@ -133,4 +134,16 @@ test("roles: a token that is lost is renewed, also to ask how full the store is"
   await server.ctl("auth", "disable");
   await server.ctl("auth", "enable");
   expect(await store.upkeep?.usage()).toMatchObject({ quotaBytes: 2 * 1024 ** 3 });
+});
+
+test("roles: a worker's measurement is fresh, although it comes from the metrics", async () => {
+  await using server = await startWithRole();
+  // By this clock, a cached answer never expires.
+  await using store = await openStore(urlOfRole(server), {
+    clock: { ...systemClock, monotonic: () => 0 },
+  });
+  const usedBytes = async () => (await store.upkeep?.usage({ fresh: true }))?.usedBytes ?? 0;
+  const before = await usedBytes();
+  await store.commit([{ guards: [], writes: [put("large", Buffer.alloc(1_000_000))] }]);
+  await expect.poll(usedBytes).toBeGreaterThan(before + 900_000);
 });

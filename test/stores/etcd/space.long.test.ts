@@ -16,7 +16,7 @@ import { createResolvingStore } from "../../../src/store/resolving-store.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { optionsOf } from "../../support/etcd-driver.ts";
-import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { type EtcdServer, startEtcd, startEtcdCluster } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
 import { createFastClock } from "../../support/fast-clock.ts";
 import { HANG_MS } from "../../support/hang.ts";
@@ -190,9 +190,7 @@ for (const line of ETCD_LINES) {
 test.each(["plain tasks", "steps", "children"])(
   "a backlog of %s that needs more than the quota ends without NOSPACE",
   async (kind) => {
-    // One batch of a compaction copies its pages, so it is scaled down with the quota.
-    const flags = ["--experimental-compaction-batch-limit=100"];
-    await using server = await startEtcd({ quotaBytes: 32 * MIB, flags });
+    await using server = await startEtcd({ quotaBytes: 32 * MIB });
     const part = () => randomBytes(30_000).toString("hex");
     const child = defineTask({ name: "child", run: part });
     let ended = 0;
@@ -211,9 +209,7 @@ test.each(["plain tasks", "steps", "children"])(
     await using app = await createApp({ store: server.url, tasks: [job, child], beat: false });
     await using store = await openStore(server.url);
     await job.delayMany(Array.from({ length: 250 }, (_, index) => index));
-    const closed = nextEvent("etask:store:space", ({ accepting }) => !accepting);
     await app.createWorker({ concurrency: 4 }).start();
-    await closed;
     const isHeld = async () => (await app.workers.list()).items[0]?.obstacle?.code === "no-space";
     await expect.poll(isHeld, { timeout: HANG_MS }).toBe(true);
 
@@ -230,3 +226,14 @@ test.each(["plain tasks", "steps", "children"])(
     expect(await driver.status()).toMatchObject([{ alarms: [] }]);
   },
 );
+
+test("usage: a frozen member does not hold up the answer of the others", async () => {
+  await using cluster = await startEtcdCluster(3);
+  const patient = { tryMs: 60_000, operationMs: 60_000 };
+  await using store = await openEtcdStore({ ...optionsOf(cluster.url), ...patient });
+  await store.upkeep.usage();
+  cluster.members[2]?.pause();
+  const first = await Promise.race([store.status().then(() => "all"), store.upkeep.usage()]);
+  cluster.members[2]?.resume();
+  expect(first).toMatchObject({ quotaBytes: 2048 * MIB });
+});
