@@ -2,10 +2,11 @@
 
 import { mebibytes } from "../../base/text/mebibytes.ts";
 import type { Store } from "../../store/store.ts";
+import { usedShare } from "../../store/upkeep.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
-import { usedBytesIn } from "../space/admission.ts";
+import { OPEN_SHARE, usedBytesIn } from "../space/admission.ts";
 import {
   fileGapOf,
   fitsFile,
@@ -26,7 +27,11 @@ export async function whyNoSpace(
   const admission = store.upkeep && (await store.get(ADMISSION_KEY));
   const usage = admission && (await store.upkeep?.usage());
   if (!admission || !usage || isQuotaExceeded(usage)) return [];
-  const isBelow = isBelowMark(stage, { ...usage, closedAtBytes: usedBytesIn(admission) });
+  // A backlog of delayed tasks keeps the usage around their mark, on either side of it.
+  const isBelow =
+    stage === "queue"
+      ? usedShare(usage) < OPEN_SHARE
+      : isBelowMark(stage, { ...usage, closedAtBytes: usedBytesIn(admission) });
   // The size of the write that waits is not known here.
   if (isBelow && fitsFile(usage, fileGapOf(usage))) return [];
   const ofRunning = stage === "write" ? "Its next write" : "Any further step";
