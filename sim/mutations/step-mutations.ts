@@ -339,5 +339,11 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["W4"],
     when: "A third task waits for two, and the end of the first is still being written when the second ends.",
+    plan: definePlan({
+      steps: [
+        { at: 500, act: flow(1, [all({ kind: "fork", moves: ["succeed", "work", "succeed"] })]) },
+      ],
+      incidents: [{ at: 700, kind: "slow", on: "+task/t1/0.0-2#state", ms: 200 }],
+    }),
   },
 ];
