@@ -49,6 +49,8 @@ test("no view, command, event, error or other record shows an agent's secret", a
   await app.createWorker({ drain: 0 }).start();
   const handle = await work.delay(undefined, { id: "t1" });
   shown.push(agent, await begun.promise, await serveAgent(options).catch((error) => error));
+  // The task names the agent of such a call only with its next progress.
+  await expect.poll(async () => (await app.tasks.get("t1"))?.agent).toBe("node-7");
   shown.push(await app.agents.list(), await app.agents.nodes(), await app.agents.get("node-7"));
   shown.push(await metrics.text());
 

@@ -71,7 +71,9 @@ function methodsText(noun: string, app: App): string[] {
   // `app.store` is the raw store, and has nothing to do with `etask store`.
   if (typeof group !== "object" || noun === "store") return [];
   const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
-  const names = own.filter((name) => name !== "constructor");
+  const source = textOf("src/app/tasks-and-workers.ts");
+  const isInternal = (name: string) => new RegExp(`@internal.*\\n +async ${name}\\(`).test(source);
+  const names = own.filter((name) => name !== "constructor" && !isInternal(name));
   return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
 }
 
