@@ -119,14 +119,14 @@ test("why: a map names the one task that reboots, or whose node is off", async (
 test("why: a step that cannot start comes before one that runs or snoozes", async () => {
   await using world = createWorld();
   await using scene = await start(world, ["n1"], async (ctx) => {
-    await ctx.all([ctx.run(unserved, 0), ctx.run(poll, 0), ctx.run(work, "n1")]);
+    await ctx.all([ctx.run(unserved, 0), ctx.run(poll, 0), ctx.run(work, "n1", { as: "wipe" })]);
   });
   await scene.app.queues.pause("other");
   await scene.pass(ASLEEP_MS);
   const { text, remedy } = await scene.why();
   // Both reasons of the first step are passed on.
   expect(text).toMatch(
-    /step unserved: queue other was paused .*\. Step w\/poll: .*\. Step w\/work/,
+    /step unserved: queue other was paused .*\. Step w\/poll: .*\. Step w\/wipe/,
   );
   expect(text).toMatch(/No live worker .*other/);
   expect(remedy).toBe("etask queues resume other");
