@@ -24,6 +24,7 @@ import {
   changeLimit,
   type LimitChange,
   LimitNotFoundError,
+  readLimit,
   requireKind,
 } from "./limits/limit-settings.ts";
 import { type LimitDetail, type LimitView, viewLimit, viewLimits } from "./limits/limit-view.ts";
@@ -99,6 +100,11 @@ export class Limits {
     const found = await viewLimit(store, requireName(limit), this.#runtime.clock.now());
     if (!found) throw notFound(limit);
     return found;
+  }
+
+  /** @internal The settings of a limit alone, which take one read. */
+  async settings(limit: string): Promise<LimitSettings | undefined> {
+    return (await readLimit(this.#store, requireName(limit))).settings;
   }
 
   /**

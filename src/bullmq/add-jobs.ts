@@ -1,8 +1,7 @@
 /** Stores new jobs as tasks. */
 import { systemClock } from "../base/time/clock.ts";
 import type { DelayOptions, TaskHandle } from "../index.ts";
-import { isEtcd } from "./apps.ts";
-import { checkJobOptions, delayMs, requireRemoval, settingsOf, timingOf } from "./job-options.ts";
+import { checkJobOptions, requireRemoval, settingsOf, timingOf, waitMsOf } from "./job-options.ts";
 import { isRemoved, type JobInput, pack } from "./stored-job.ts";
 import { changeAll, type StoredQueue } from "./stored-queue.ts";
 import type { JobsOptions } from "./types.ts";
@@ -16,41 +15,54 @@ export interface NewJob {
 /** Checks a job, and copies its data as it is now. */
 export function newJob(name: string, data: unknown, given: JobsOptions): NewJob {
   checkJobOptions(given);
-  const { tx, ...opts } = given;
+  const { tx } = given;
+  const opts = tx === undefined ? given : { ...given, tx: undefined };
   if (opts.sizeLimit && Buffer.byteLength(JSON.stringify(data) ?? "") > opts.sizeLimit) {
     throw new Error(`The size of job ${name} exceeds the limit ${opts.sizeLimit} bytes`);
   }
   const stored = pack(data === undefined ? {} : data);
-  const input = { name: String(name), data: stored, opts: pack(opts) as JobsOptions };
-  return { input: { ...input, timestamp: opts.timestamp ?? systemClock.now() }, tx };
+  const timestamp = opts.timestamp || systemClock.now();
+  const input = { name: String(name), data: stored, opts: pack(opts) as JobsOptions, timestamp };
+  return { input, tx };
 }
 
 /** Refuses options that the queue's store cannot afford. */
-export function checkForStore({ app }: StoredQueue, opts: JobsOptions): void {
-  if (isEtcd(app.store.url)) requireRemoval(opts);
+export function checkForStore(queue: StoredQueue, opts: JobsOptions): void {
+  if (queue.isOnEtcd) requireRemoval(opts);
 }
 
-function optionsOf(queue: StoredQueue, { input: { opts } }: NewJob): DelayOptions {
+type Draft = { -readonly [Name in keyof DelayOptions]: DelayOptions[Name] };
+
+/** Assignments are several times as fast as fields that follow a spread. */
+function optionsOf(queue: StoredQueue, { input: { opts } }: NewJob): Draft {
   checkForStore(queue, opts);
-  return {
-    ...settingsOf(opts, queue.priorities),
-    ...timingOf(opts),
-    ...(opts.jobId ? { id: queue.taskId(opts.jobId) } : { idPrefix: queue.prefix }),
-  };
+  const options: Draft = settingsOf(opts, queue.priorities);
+  if (opts.delay || opts.deduplication) Object.assign(options, timingOf(opts));
+  if (opts.jobId) options.id = queue.taskId(opts.jobId);
+  else options.idPrefix = queue.prefix;
+  return options;
+}
+
+function withLimit(job: NewJob): NewJob {
+  return { ...job, input: { ...job.input, limited: true } };
 }
 
 /** Adds a job. Returns its id, or that of the job with which it was combined. */
-export async function addJob(queue: StoredQueue, job: NewJob): Promise<string> {
+export async function addJob(queue: StoredQueue, given: NewJob): Promise<string> {
+  const options = optionsOf(queue, given);
+  const job = (await queue.limiter.isSet()) ? withLimit(given) : given;
   const { input, tx } = job;
-  const options = { ...optionsOf(queue, job), ...(tx && { tx }) };
+  if (tx) options.tx = tx;
   // In a transaction, the call joins only after the commit, which is too late to free the id.
   if (tx && options.id) await freeId(queue, options.id);
-  return finish(queue, job, await queue.app.tasks.enqueue(queue.key, input, options));
+  const handle = await queue.app.tasks.enqueue(queue.key, input, options);
+  return idIfNew(queue, job, handle) ?? joined(queue, job, handle);
 }
 
 /** Adds jobs in order, and returns their ids. If one is invalid, none is added. */
-export async function addJobs(queue: StoredQueue, jobs: readonly NewJob[]): Promise<string[]> {
-  const items = jobs.map((job) => ({ ...optionsOf(queue, job), input: job.input }));
+export async function addJobs(queue: StoredQueue, given: readonly NewJob[]): Promise<string[]> {
+  const jobs = (await queue.limiter.isSet()) ? given.map(withLimit) : given;
+  const items = jobs.map((job) => Object.assign(optionsOf(queue, job), { input: job.input }));
   const ids: string[] = [];
   if (jobs.some(({ tx }) => tx) || mayReuseId(jobs)) {
     for (const job of jobs) ids.push(await addJob(queue, job));
@@ -58,7 +70,8 @@ export async function addJobs(queue: StoredQueue, jobs: readonly NewJob[]): Prom
   }
   const handles = await queue.app.tasks.enqueueMany(queue.key, items);
   for (const [index, job] of jobs.entries()) {
-    ids.push(await finish(queue, job, handles[index] as TaskHandle));
+    const handle = handles[index] as TaskHandle;
+    ids.push(idIfNew(queue, job, handle) ?? (await joined(queue, job, handle)));
   }
   return ids;
 }
@@ -77,17 +90,20 @@ function mayReuseId(jobs: readonly NewJob[]): boolean {
   return false;
 }
 
+function idIfNew(queue: StoredQueue, job: NewJob, handle: TaskHandle): string | undefined {
+  return handle.created || job.tx ? job.input.opts.jobId || queue.jobId(handle.id) : undefined;
+}
+
 /** Deals with a call that has joined an existing task. */
-async function finish(queue: StoredQueue, job: NewJob, handle: TaskHandle): Promise<string> {
-  const { jobId, deduplication, delay } = job.input.opts;
+async function joined(queue: StoredQueue, job: NewJob, handle: TaskHandle): Promise<string> {
+  const { jobId, deduplication } = job.input.opts;
   const isOwnId = !jobId || handle.id === queue.taskId(jobId);
-  if (handle.created || job.tx) return jobId || queue.jobId(handle.id);
   if (jobId && isOwnId) return (await freeId(queue, handle.id)) ? addJob(queue, job) : jobId;
   const task = await queue.app.tasks.get(handle.id);
   const held = task?.input as JobInput | undefined;
   if (task?.state === "scheduled" && deduplication?.replace && handle.enqueued === "joined") {
     const input = { ...job.input, opts: pack({ ...job.input.opts, jobId: held?.opts.jobId }) };
-    const edit = { input, in: delayMs(delay) };
+    const edit = { input, in: waitMsOf(job.input.opts) };
     await changeAll([task], ({ id }) => queue.app.tasks.edit(id, edit));
   }
   return queue.jobId(handle.id, held);

@@ -1,4 +1,8 @@
-/** Finds the app of a Queue, Worker or QueueEvents. */
+/**
+ * Finds the app of a Queue, Worker or QueueEvents. A bundler such as Next's puts a copy of this
+ * module into each entry point, so the copies share their state.
+ */
+import { processWide } from "../base/process/process-wide.ts";
 import { type App, createApp, InvalidOptionsError } from "../index.ts";
 
 /** An app, and the function that ends its use. */
@@ -7,16 +11,21 @@ export interface AppInUse {
   readonly release: () => Promise<void>;
 }
 
-let chosen: App | PromiseLike<App> | undefined;
+interface SharedApp {
+  readonly app: ReturnType<typeof openApp>;
+  users: number;
+}
+
+const chosen = processWide<{ app?: AppInUse["app"] | undefined }>("bullmq-app", () => ({}));
 /** The apps on `ETASK_STORE`, by URL. Each closes with its last user. */
-const shared = new Map<string, { readonly app: ReturnType<typeof openApp>; users: number }>();
+const shared = processWide("bullmq-apps", () => new Map<string, SharedApp>());
 
 /**
  * Sets the app of each Queue, Worker and QueueEvents that is first used from now on, and has no
  * option `app`. Close it yourself, after them. `undefined` returns to `ETASK_STORE`.
  */
 export function useApp(app: App | PromiseLike<App> | undefined): void {
-  chosen = app;
+  chosen.app = app;
 }
 
 /** Whether a store's URL is that of an etcd. */
@@ -30,7 +39,7 @@ function openApp(store: string) {
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if there is neither an app nor a store. */
 export function acquireApp(given: App | PromiseLike<App> | undefined): AppInUse {
-  const app = given ?? chosen;
+  const app = given ?? chosen.app;
   if (app) return { app, release: async () => {} };
   const url = process.env.ETASK_STORE;
   if (!url) {

@@ -2,9 +2,11 @@
 
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { systemClock } from "../base/time/clock.ts";
-import { type Events, StoreBusyError, StoreUnavailableError } from "../index.ts";
+import { type Events, isEtaskError } from "../index.ts";
 
 const RETRY_MS = 1_000;
+/** The errors that end without a change to the program. */
+const PASSING = ["STORE_UNAVAILABLE", "STORE_BUSY", "STORE_FULL", "STORE_NEARLY_FULL"];
 
 /** Calls `listener` with each of etask's events of this name, until the result is called. */
 export function onEvent<Name extends keyof Events>(
@@ -16,7 +18,7 @@ export function onEvent<Name extends keyof Events>(
   return () => void unsubscribe(name, untyped);
 }
 
-/** Repeats `work` while the store is unavailable, and reports each failure. Ends with `signal`. */
+/** Repeats `work` while the store is away or full, and reports each failure. Ends with `signal`. */
 export async function persist(
   work: () => Promise<void>,
   signal: AbortSignal,
@@ -27,7 +29,7 @@ export async function persist(
       return await work();
     } catch (error) {
       if (signal.aborted) return;
-      if (!(error instanceof StoreUnavailableError || error instanceof StoreBusyError)) throw error;
+      if (!(isEtaskError(error) && PASSING.includes(error.code))) throw error;
       report(error);
       await systemClock.sleep(RETRY_MS, signal).catch(() => {});
     }

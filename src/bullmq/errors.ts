@@ -1,49 +1,58 @@
-/** The errors by which a processor steers its job. They are recognized by name. */
+/** The errors by which a processor steers its job. They are recognized as BullMQ does. */
+
+/** A subclass is shown under its own name, as in BullMQ. A bundler may rename our classes. */
+function nameOf(created: { readonly name: string }, own: unknown, name: string): string {
+  return created === own ? name : created.name;
+}
 
 /** Fails the job without a further attempt. */
 export class UnrecoverableError extends Error {
-  override name = "UnrecoverableError";
-
   constructor(message = "bullmq:unrecoverable") {
     super(message);
-    // A subclass is shown under its own name, as in BullMQ.
-    if (new.target !== UnrecoverableError) this.name = new.target.name;
+    this.name = nameOf(new.target, UnrecoverableError, "UnrecoverableError");
   }
 }
 
 /** Ends the processor after `job.moveToDelayed`, without using an attempt. */
 export class DelayedError extends Error {
-  override name = "DelayedError";
-
   constructor(message = "bullmq:movedToDelayed") {
     super(message);
+    this.name = nameOf(new.target, DelayedError, "DelayedError");
   }
 }
 
 /** Ends the processor after `job.moveToWait`, without using an attempt. */
 export class WaitingError extends Error {
-  override name = "WaitingError";
-
   constructor(message = "bullmq:movedToWait") {
     super(message);
+    this.name = nameOf(new.target, WaitingError, "WaitingError");
   }
 }
 
-/** The message by which BullMQ recognizes a `RateLimitError`. */
-export const RATE_LIMITED = "bullmq:rateLimitExceeded";
+const RATE_LIMITED = "bullmq:rateLimitExceeded";
 
-/** Returns the job to its queue after `queue.rateLimit`, without using an attempt. */
+/** Returns the job to its queue after `queue.rateLimit`, unless it has a message of its own. */
 export class RateLimitError extends Error {
-  override name = "RateLimitError";
-
   constructor(message: string = RATE_LIMITED) {
     super(message);
+    this.name = nameOf(new.target, RateLimitError, "RateLimitError");
   }
 }
 
-/** Whether an error is of this class, or of BullMQ's own class of that name. */
-export function isKind(error: Error, kind: new () => Error, name: string): boolean {
-  return error.name === name || error instanceof kind;
+/** Only the message counts, because many libraries have a class `RateLimitError`. */
+export function isRateLimit(error: Error): boolean {
+  return error.message === RATE_LIMITED;
+}
+
+/** Whether an error rules out a further attempt. */
+export function isUnrecoverable(error: Error): boolean {
+  return error instanceof UnrecoverableError || error.name === "UnrecoverableError";
+}
+
+/** Whether an error says that the processor has moved its job. */
+export function claimsMove(error: Error): boolean {
+  const isNamedSo = ["DelayedError", "WaitingError", "WaitingChildrenError"].includes(error.name);
+  return isNamedSo || error instanceof DelayedError || error instanceof WaitingError;
 }
 
 /** Makes an `Error` of whatever was thrown. */

@@ -1,7 +1,7 @@
 /** Decides, by BullMQ's rules, what follows a processor's error, and tells etask. */
 import { systemRandom } from "../base/values/random.ts";
 import { isEtaskError } from "../index.ts";
-import { isKind, UnrecoverableError } from "./errors.ts";
+import { isUnrecoverable, UnrecoverableError } from "./errors.ts";
 import type { Job } from "./job.ts";
 import { backoffOf, JOB_PAUSE_MS_MAX } from "./job-options.ts";
 import { invalid } from "./refusals.ts";
@@ -20,7 +20,7 @@ export async function retryPauseMs(
 ): Promise<number | undefined> {
   const failures = job.attemptsMade + 1;
   if (failures >= (job.opts.attempts ?? 0) || isFinalInEtask(error)) return undefined;
-  if (isKind(error, UnrecoverableError, "UnrecoverableError")) return undefined;
+  if (isUnrecoverable(error)) return undefined;
   const { type = "fixed", delay = 0, jitter = 0 } = backoffOf(job.opts) ?? {};
   let ms = delay * (1 - jitter * systemRandom.next());
   if (type === "exponential") ms *= 2 ** Math.min(failures - 1, 60);
@@ -37,4 +37,38 @@ export function withHints(error: Error, hints: { final: boolean; retryAfterMs: n
   const { name, message, stack, cause, code, status, statusCode, noAlert } = Object(error);
   const copy = new Error(message, cause === undefined ? {} : { cause });
   return Object.assign(copy, { name, stack, code, status, statusCode, noAlert }, hints);
+}
+
+const STALLED_JOBS_MAX = 10_000;
+
+/**
+ * Counts how often a job's processor has claimed a move that it has not made. In BullMQ such a job
+ * stalls, and fails if that repeats. Each Worker counts for itself.
+ */
+export class Stalls {
+  readonly #counts = new Map<string, number>();
+
+  /** Notes a stall. Returns whether the job may run again. */
+  note(taskId: string, countMax: number): boolean {
+    const count = (this.#counts.get(taskId) ?? 0) + 1;
+    this.#counts.delete(taskId);
+    if (count > countMax) return false;
+    // With so many, the processor evidently never moves its jobs.
+    if (this.#counts.size >= STALLED_JOBS_MAX) return false;
+    this.#counts.set(taskId, count);
+    return true;
+  }
+
+  /** Forgets a job that has ended. */
+  forget(taskId: string): void {
+    this.#counts.delete(taskId);
+  }
+}
+
+/** The failure of a job that has stalled too often. */
+export function stalledError(cause: Error): Error {
+  const message =
+    `job stalled more than allowable limit: its processor threw ${cause.name} (${cause.message}) ` +
+    "without calling job.moveToDelayed or job.moveToWait first.";
+  return Object.assign(new UnrecoverableError(message), { cause });
 }

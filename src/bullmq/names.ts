@@ -62,6 +62,7 @@ export function jobIdOf(
 ): string {
   if (origin.jobId) return origin.jobId;
   const own = taskId.startsWith(`${key}.`) ? taskId.slice(key.length + 1) : taskId;
+  if (!own.includes("@")) return own;
   const [schedule = "", tick = ""] = own.split("@");
   const time = Date.parse(tick);
   return Number.isNaN(time) ? own : scheduledJobId(origin.scheduler ?? schedule, time);

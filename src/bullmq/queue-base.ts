@@ -1,5 +1,6 @@
 /** What Queue, Worker and QueueEvents have in common: a name, an app, events and `close`. */
 import { EventEmitter } from "node:events";
+import { PendingCalls } from "../base/async/pending-calls.ts";
 import { StoreClosedError } from "../index.ts";
 import { type AppInUse, acquireApp } from "./apps.ts";
 import { claimConnection } from "./connections.ts";
@@ -40,7 +41,7 @@ export class QueueBase<
   closing: Promise<void> | undefined;
   readonly #key: string;
   readonly #releaseConnection: () => void;
-  readonly #calls = new Set<Promise<unknown>>();
+  readonly #calls = new PendingCalls();
   #app: AppInUse | undefined;
   #opened: Promise<StoredQueue> | undefined;
   #isClosed = false;
@@ -91,12 +92,11 @@ export class QueueBase<
   async use<Result>(work: (queue: StoredQueue) => Promise<Result>): Promise<Result> {
     if (this.#isClosed) throw new StoreClosedError(`The queue ${this.name} is closed.`);
     this.#opened ??= this.#open(this.acquire());
-    const call = this.#opened.then(work);
-    this.#calls.add(call);
+    this.#calls.begin();
     try {
-      return await call;
+      return await work(await this.#opened);
     } finally {
-      this.#calls.delete(call);
+      this.#calls.end();
     }
   }
 
@@ -115,7 +115,7 @@ export class QueueBase<
   protected async release(): Promise<void> {
     this.#isClosed = true;
     this.#releaseConnection();
-    await Promise.allSettled(this.#calls);
+    await this.#calls.drained();
     await this.#app?.release();
   }
 

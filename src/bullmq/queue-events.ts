@@ -1,8 +1,7 @@
 /** Derives the events of a queue's jobs, in whichever process they run, from etask's watch. */
-import { systemClock } from "../base/time/clock.ts";
 import { HistoryLostError, type TaskChange, type TaskState, type TaskView } from "../index.ts";
-import { coalesced, persist } from "./background.ts";
-import { hasLimiter } from "./limiter.ts";
+import { persist } from "./background.ts";
+import { QueueDrain } from "./drained.ts";
 import { QueueBase } from "./queue-base.ts";
 import { unsupported, warn } from "./refusals.ts";
 import {
@@ -45,7 +44,6 @@ interface Seen {
 
 const NEVER_EMITTED = ["cleaned", "deduplicated", "duplicated", "paused", "resumed"];
 const SEEN_MAX = 10_000;
-const LIMITER_CHECK_MS = 1_000;
 
 /** Emits the events of all jobs of a queue, from the moment at which it is ready. */
 export class QueueEvents<Result = Untyped> extends QueueBase<
@@ -54,9 +52,9 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
 > {
   readonly #closed = new AbortController();
   readonly #seen = new Map<string, Seen>();
+  readonly #drain = new QueueDrain(this, this.report);
   #ready: Promise<void> | undefined;
   #after = 0;
-  #limiter = { isSet: false, checkedAt: -Infinity };
 
   constructor(name: string, opts: QueueEventsOptions = {}, backendFactory?: undefined) {
     super(name, opts, "autorun blockingTimeout", backendFactory);
@@ -93,22 +91,19 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
 
   async #follow(queue: StoredQueue): Promise<void> {
     const { signal } = this.#closed;
-    const checkDrained = coalesced(async () => {
-      if (signal.aborted || this.listenerCount("drained") === 0) return;
-      if (await this.use(() => queue.isDrained())) this.emit("drained", String(this.#after));
-    }, this.report);
     while (!signal.aborted) {
       try {
         const options = { prefix: queue.prefix, roots: true, after: this.#after, signal };
         for await (const change of queue.app.tasks.watch(options)) {
           await this.#handle(queue, change);
           this.#after = change.resumeAfter;
-          if (change.task?.finishedAt) checkDrained();
+          this.#drain.note(change);
         }
         return;
       } catch (error) {
         if (!(error instanceof HistoryLostError)) throw error;
         this.report(error);
+        this.#drain.reset();
         await this.#skipToNow(queue);
       }
     }
@@ -151,13 +146,11 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
     else if ((hasMoved || isNew) && !isLimiterRound) emitState(task, before, emit);
   }
 
-  async #getsLimit({ app, key }: StoredQueue, task: TaskView): Promise<boolean> {
+  async #getsLimit({ limiter }: StoredQueue, task: TaskView): Promise<boolean> {
     if (task.state === "scheduled") return task.waitsFor === GETS_LIMIT;
-    if (task.state !== "running" || jobInputOf(task.input).limited) return false;
-    if (systemClock.monotonic() - this.#limiter.checkedAt > LIMITER_CHECK_MS) {
-      this.#limiter = { isSet: await hasLimiter(app, key), checkedAt: systemClock.monotonic() };
-    }
-    return this.#limiter.isSet;
+    // After an earlier attempt, the job may have steps, and then it runs without the limit.
+    const isFirstStart = task.state === "running" && task.attempt === 1;
+    return isFirstStart && !jobInputOf(task.input).limited && limiter.isSet();
   }
 }
 

@@ -16,6 +16,8 @@ export interface JobInput {
   readonly limited?: true;
   /** What to add to the task's attempts to get those of the job. */
   readonly attemptsOffset?: number;
+  /** -1 if one of the task's starts only served to get the limit. */
+  readonly startsOffset?: number;
 }
 
 /** The reason of the snooze in which a task gets the queue's rate limit. */
@@ -32,6 +34,7 @@ const DEPTH_MAX = 90;
 export function pack(value: unknown): unknown {
   const text = JSON.stringify(value);
   if (text === undefined) return null;
+  if (text === "{}") return {};
   const copy: unknown = JSON.parse(text);
   return isStorable(copy, 0) ? copy : { [AS_TEXT]: text };
 }
@@ -44,9 +47,11 @@ export function unpack(stored: unknown): Untyped {
 
 function isStorable(value: unknown, depth: number): boolean {
   if (typeof value !== "object" || value === null) return true;
-  if (depth >= DEPTH_MAX || RESERVED_FIELDS.some((name) => Object.hasOwn(value, name)))
-    return false;
-  return Object.values(value).every((each) => isStorable(each, depth + 1));
+  if (depth >= DEPTH_MAX) return false;
+  if (Array.isArray(value)) return value.every((each) => isStorable(each, depth + 1));
+  return Object.keys(value).every(
+    (name) => !RESERVED_FIELDS.includes(name) && isStorable(Object(value)[name], depth + 1),
+  );
 }
 
 /** Reads an input. A task that was enqueued without a Queue may lack its fields. */

@@ -60,6 +60,8 @@ export interface AttemptCall extends TaskContext {
   readonly generation: number;
   /** How often the handler has snoozed the task. Every attempt has it. */
   readonly snoozes?: number;
+  /** @internal The task has run steps before this attempt, so its input cannot be edited. */
+  readonly hasRunSteps?: boolean;
   /** The schedule that created the task. */
   readonly schedule: string | undefined;
   /**

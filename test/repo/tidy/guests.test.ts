@@ -234,12 +234,17 @@ test("tidy: etask/ai takes only public names from the heart", () => {
   expect(findings).toEqual([]);
 });
 
-test("tidy: etask/bullmq imports only the public entry, the clock and random numbers", () => {
+test("tidy: etask/bullmq imports only the public entry, and a few modules of the base", () => {
   const findings = sources
     .filter(({ path }) => path.startsWith("src/bullmq/"))
     .flatMap((source) => importsOf(source).map(({ target }) => target))
     .filter((target) => /^src\/(?!bullmq\/|index\.ts$)/.test(target));
   expect(new Set(findings)).toEqual(
-    new Set(["src/base/time/clock.ts", "src/base/values/random.ts"]),
+    new Set([
+      "src/base/async/pending-calls.ts",
+      "src/base/process/process-wide.ts",
+      "src/base/time/clock.ts",
+      "src/base/values/random.ts",
+    ]),
   );
 });

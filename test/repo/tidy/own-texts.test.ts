@@ -26,7 +26,10 @@ const WORDING: Readonly<Record<string, RegExp>> = {
 
 /** etask/bullmq has only the public API, where the reason alone identifies its own snooze. */
 const OWN_SNOOZE = Object.fromEntries(
-  ["limiter", "queue-events", "stored-job"].map((name) => [`src/bullmq/${name}.ts`, /GETS_LIMIT/]),
+  ["drained", "limiter", "queue-events", "stored-job"].map((name) => [
+    `src/bullmq/${name}.ts`,
+    /GETS_LIMIT/,
+  ]),
 );
 
 function linesWith(pattern: RegExp, paths: readonly string[], allowed: typeof WORDING = {}) {

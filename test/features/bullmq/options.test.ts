@@ -1,0 +1,160 @@
+import { expect, test } from "vitest";
+import type { Job, JobsOptions } from "../../../src/bullmq/index.ts";
+import { Priorities, settingsOf } from "../../../src/bullmq/job-options.ts";
+import { gate, next, open } from "./quick.ts";
+
+const HOUR = 3_600_000;
+const fail = async ({ attemptsMade }: Job) => Promise.reject(new Error(`no ${attemptsMade}`));
+
+/** The pauses after each failure of a job that is promoted each time. */
+async function pausesOf(opts: JobsOptions): Promise<number[]> {
+  const { app, queue, work } = await open();
+  const worker = work(fail);
+  const pauses: number[] = [];
+  let failed = next(worker, "failed");
+  const job = await queue.add("a", {}, { attempts: 4, ...opts });
+  for (let failures = 1; failures < 4; failures += 1) {
+    const { delay } = (await failed)[0]?.[0] ?? {};
+    const task = await app.tasks.get(`bull-mail.${job.id}`);
+    expect(Number(task?.dueAt) - Number(task?.attempts.at(-1)?.endedAt)).toBe(delay);
+    pauses.push(delay);
+    failed = next(worker, "failed");
+    await job.promote();
+  }
+  return pauses;
+}
+
+test.each([
+  [HOUR, [1, 1, 1]],
+  [{ type: "fixed", delay: HOUR }, [1, 1, 1]],
+  [{ type: "exponential", delay: HOUR }, [1, 2, 4]],
+])("bullmq: the backoff %o pauses for %o hours", async (backoff, hours) => {
+  expect(await pausesOf({ backoff })).toEqual(hours.map((each) => each * HOUR));
+});
+
+test("bullmq: jitter shortens each pause by at most its share", async () => {
+  const pauses = await pausesOf({ backoff: { type: "fixed", delay: HOUR, jitter: 0.25 } });
+  expect(pauses.filter((ms) => ms < 0.75 * HOUR || ms > HOUR)).toEqual([]);
+  expect(new Set(pauses).size).toBeGreaterThan(1);
+});
+
+test("bullmq: a backoff strategy gets the failure, and -1 ends the job", async () => {
+  const { queue, work } = await open();
+  const calls: unknown[] = [];
+  const backoffStrategy = (made: number, type?: string, error?: Error, job?: Job) =>
+    calls.push([made, type, error?.message, job?.name]) === 1 ? 0 : -1;
+  work(fail, { settings: { backoffStrategy } });
+  const job = await queue.add("a", {}, { attempts: 5, backoff: { type: "own" } });
+  await expect(job.waitUntilFinished()).rejects.toThrow("no 1");
+  expect(calls).toEqual([
+    [1, "own", "no 0", "a"],
+    [2, "own", "no 1", "a"],
+  ]);
+});
+
+test.each([
+  [{ delay: 2 * HOUR }, undefined, 2],
+  [{ delay: 6 * HOUR }, -5, 1],
+  [{ delay: HOUR }, 3, 4],
+  [{ delay: HOUR }, -2, undefined],
+  [{}, 3, undefined],
+])("bullmq: %o with a timestamp in %o hours is due in %o", async (opts, hours, expected) => {
+  const { app, queue } = await open();
+  const timestamp = hours && Date.now() + hours * HOUR;
+  const { id = "" } = await queue.add("a", {}, { ...opts, timestamp });
+  const dueAt = (await app.tasks.get(`bull-mail.${id}`))?.dueAt;
+  expect(dueAt && Math.round((Number(dueAt) - Date.now()) / HOUR)).toBe(expected);
+  if (timestamp) expect((await queue.getJob(id))?.timestamp).toBe(timestamp);
+});
+
+test("bullmq: a timestamp must be a number", async () => {
+  const added = (await open()).queue.add("a", {}, Object({ timestamp: "now" }));
+  await expect(added).rejects.toThrow("timestamp must be a number from 0; got 'now'");
+});
+
+test("bullmq: a job's options override the defaults of its queue, also in a bulk", async () => {
+  const { queueOf } = await open();
+  const queue = queueOf("a", { defaultJobOptions: { attempts: 3, priority: 2 } });
+  await queue.add("a", 1, { attempts: 5 });
+  await queue.addBulk([{ name: "a", data: 2, opts: { delay: HOUR } }]);
+  expect(await queue.getJobs(["prioritized", "delayed"])).toMatchObject([
+    { priority: 2, opts: { attempts: 5 } },
+    { priority: 2, delay: HOUR, opts: { attempts: 3 } },
+  ]);
+});
+
+test("bullmq: sizeLimit counts the bytes of the data", async () => {
+  const { queue } = await open();
+  await queue.add("fits", "éé", { sizeLimit: 6 });
+  await expect(queue.add("big", "ééé", { sizeLimit: 7 })).rejects.toThrow("limit 7 bytes");
+  expect(await queue.count()).toBe(1);
+});
+
+test("bullmq: keepLogs and stackTraceLimit keep the last rows and stacks", async () => {
+  const { queue, work } = await open();
+  const processor = (job: Job) => job.log(`row ${job.attemptsMade}`).then(() => fail(job));
+  const failed = next(work(processor), "failed", 3);
+  const { id = "" } = await queue.add("a", {}, { attempts: 3, keepLogs: 2, stackTraceLimit: 1 });
+  expect((await failed)[2]?.[0].stacktrace).toEqual([expect.stringContaining("no 2")]);
+  expect(await queue.getJobLogs(id)).toEqual({ logs: ["row 1", "row 2"], count: 2 });
+});
+
+test.each([
+  ["removeOnComplete", "completed", async () => {}],
+  ["removeOnFail", "failed", fail],
+] as const)("bullmq: %s of a job, or else of its Worker", async (option, state, processor) => {
+  const { queue, work } = await open();
+  const ended = next(work(processor, { [option]: { count: 1 } }), state, 5);
+  await queue.add("old", {});
+  await queue.add("last of the Worker", {});
+  await queue.add("gone", {}, { [option]: true });
+  await queue.add("kept", {}, { [option]: false });
+  const aged = await queue.add("aged", {}, { [option]: { age: 60 } });
+  await ended;
+  const names = (await queue.getJobs(state)).map(({ name }) => name);
+  expect(names).toEqual(["aged", "kept", "last of the Worker"]);
+  const { retention } = settingsOf(aged.opts, new Priorities("mail"));
+  expect(retention).toMatchObject({ [state === "failed" ? "failed" : "succeeded"]: 60_000 });
+});
+
+test("bullmq: keepLastIfActive runs once more, with the last data", async () => {
+  const { queue, work } = await open();
+  const { pass, passed } = gate();
+  const worker = work(({ data }) => passed.then(() => data));
+  const [active, completed] = [next(worker, "active"), next(worker, "completed", 2)];
+  const opts = { deduplication: { id: "d", keepLastIfActive: true } };
+  await queue.add("a", 1, opts);
+  await active;
+  for (const data of [2, 3]) await queue.add("a", data, opts);
+  pass();
+  expect((await completed).map(([, result]) => result)).toEqual([1, 3]);
+});
+
+test("bullmq: concurrency bounds the running jobs, and autorun: false starts none", async () => {
+  const { queue, work } = await open();
+  const { pass, passed } = gate();
+  const worker = work(() => passed, { concurrency: 2, autorun: false });
+  await queue.addBulk([1, 2, 3].map((data) => ({ name: "a", data })));
+  expect([worker.isRunning(), await queue.getWorkersCount()]).toEqual([false, 0]);
+  const active = next(worker, "active", 2);
+  void worker.run();
+  await active;
+  expect(await queue.getJobCounts("active", "waiting")).toEqual({ active: 2, waiting: 1 });
+  pass();
+});
+
+test("bullmq: cancelJob aborts the signal of that job", async () => {
+  const { queue, work } = await open();
+  const worker = work(
+    (_job, _token, signal) =>
+      new Promise((resolve) => signal?.addEventListener("abort", () => resolve(signal.reason))),
+  );
+  const active = next(worker, "active");
+  const job = await queue.add("a", {});
+  await active;
+  expect([worker.cancelJob("other"), worker.cancelJob(String(job.id), "why")]).toEqual([
+    false,
+    true,
+  ]);
+  expect(await job.waitUntilFinished()).toBe("why");
+});
