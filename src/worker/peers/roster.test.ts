@@ -108,3 +108,27 @@ test("roster: a read that lacks the worker's own key is reported, but no damaged
   roster.reset([entryOf("b")]);
   expect(reports).toBe(1);
 });
+
+const recordOf = ({ workers }: Roster, worker: string) => workers.get(worker)?.record;
+
+test("roster: those of one process share each record, also if one has a later version", () => {
+  const entries = () => WORKERS.map((worker) => entryOf(worker));
+  const rosters = WORKERS.map((worker) => rosterOf(worker, entries()).roster);
+  const copies = () =>
+    new Set(rosters.flatMap((roster) => WORKERS.map((worker) => recordOf(roster, worker)))).size;
+  expect(copies()).toBe(WORKERS.length);
+  for (const roster of rosters) {
+    const events = [2, 3].map((modRevision): WatchEvent => {
+      const entry = { ...entryOf("w1", { version: `${modRevision}` }), modRevision };
+      return { type: "put", key: entry.key, modRevision, entry };
+    });
+    roster.apply({ revision: 3, events });
+    expect(recordOf(roster, "w1")?.version).toBe("3");
+  }
+  expect(copies()).toBe(WORKERS.length);
+});
+
+test("roster: another record at the same key and revision is not mistaken for the first", () => {
+  const rosters = ["a", "b"].map((kind) => rosterOf("w1", [entryOf("w1", { kinds: [kind] })]));
+  expect(rosters.map(({ roster }) => recordOf(roster, "w1")?.kinds)).toEqual([["a"], ["b"]]);
+});
