@@ -26,6 +26,8 @@ export interface FeedDeps {
   knows(entry: ReadyEntry): boolean;
   /** Called when there may be more to take, as after a refill. */
   changed(): void;
+  /** Called by the owner of the watch with each task that it shows entering the range. */
+  onQueued?(entry: Entry): void;
 }
 
 /** Fills the window of one range. */

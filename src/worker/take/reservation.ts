@@ -32,6 +32,7 @@ import type { Paid } from "../../task/records/budget-record.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import type { Probation } from "./probation.ts";
+import type { ReturningTasks } from "./returning-tasks.ts";
 import { ownSlot, type SlotHandle, sharedSlot } from "./slot-handle.ts";
 import type { Slots, SlotWaiter } from "./slots.ts";
 import type { TaskBatch } from "./task-batch.ts";
@@ -44,6 +45,7 @@ export interface ReservationDeps {
   readonly batches: TaskBatches;
   readonly permits: PermitView;
   readonly probation: Probation;
+  readonly returning: ReturningTasks;
   /**
    * Until the returned function is called, an exit of the process lets the worker's lease expire
    * instead of revoking it. That keeps a crash loop from taking the same task again at once.
@@ -74,6 +76,8 @@ export class Reservation implements SlotWaiter {
   #batch: TaskBatch | undefined;
   #attempt: Attempt | undefined;
   #stopKeepingLease: (() => void) | undefined;
+  /** Whether the store has put the taken task back at its old position. */
+  #wasRequeued = false;
   /** Only under a rate limit or a budget: the margin, and when the task was picked and taken. */
   readonly #rateLimitTimes:
     | { readonly marginMs: number; readonly pickedAt: number; takenAt: number }
@@ -143,7 +147,13 @@ export class Reservation implements SlotWaiter {
 
   /** Gives the task back, because it got no slot in time or may not run. */
   missedSlot(): void {
-    this.#deps.giveBack(this.#attempt as Attempt, this).finally(() => this.#undoOccupy());
+    const { giveBack, slots, returning } = this.#deps;
+    let givenBack = giveBack(this.#attempt as Attempt, this);
+    if (slots.isGivingBack) {
+      const requeuing = givenBack.then(() => this.#wasRequeued);
+      givenBack = returning.untilBack(this.entry, requeuing);
+    }
+    givenBack.finally(() => this.#undoOccupy());
   }
 
   /**
@@ -204,7 +214,10 @@ export class Reservation implements SlotWaiter {
   #releaseUntaken(fate: "waits" | "gone"): void {
     if (fate === "waits" && this.#putBack) this.#putBack();
     else this.#deps.permits.release(this.entry.permits);
-    if (this.#stage === "taking") this.#undoOccupy();
+    if (this.#stage !== "taking") return;
+    // Later tasks may pass one that lacks a permit, but not one whose take has only failed.
+    if (fate === "waits" && !this.entry.permits && !this.#batch) this.#deps.slots.keepOrder();
+    this.#undoOccupy();
   }
 
   /**
@@ -215,6 +228,7 @@ export class Reservation implements SlotWaiter {
   #releaseTaken({ outcome, handlerDone }: EndedAttempt): void {
     const { permits } = this.#deps;
     const attempt = this.#attempt as Attempt;
+    this.#wasRequeued = outcome?.kind === "released";
     if (this.#neverBegan(outcome)) permits.freeStart(attempt);
     const { lent } = attempt;
     if (!lent) return;

@@ -108,14 +108,17 @@ export class ShardFollower {
   }
 
   #apply({ events, revision }: WatchBatch): void {
-    const { runtime, changed, onChangeAt } = this.#deps;
+    const { runtime, changed, onChangeAt, onQueued } = this.#deps;
     this.revision = revision;
     let mayChangeNext = false;
     let takenCount = 0;
     for (const event of events) {
       const affectsWindow = this.#feed.apply(event);
       mayChangeNext ||= affectsWindow;
-      if (event.type === "put") continue;
+      if (event.type === "put") {
+        onQueued?.(event.entry);
+        continue;
+      }
       this.#forgetHidden(event.key);
       // If the task was still in the window, someone else has removed it. Any other deletion may
       // be that of a skipped task.

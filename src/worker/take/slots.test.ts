@@ -82,17 +82,39 @@ test("slots: tasks that were taken ahead begin in order as slots become free", a
 });
 
 test("slots: who got no slot in time is given back, and nothing is taken ahead", async () => {
-  const world = setup(1);
+  const world = setup(2);
   await quicken(world);
   const { clock, slots, take, back } = world;
-  expect(slots.takenMax).toBeGreaterThan(1);
-  take("a", "b");
+  expect(slots.takenMax).toBeGreaterThan(2);
+  take("a1", "a2", "b");
   await clock.advance(HELD_MS_MAX / 2);
   take("c");
   await clock.advance(HELD_MS_MAX / 2);
-  expect([back, slots.takenMax]).toEqual([["b"], 1]);
+  expect([back, slots.takenMax]).toEqual([["b"], 2]);
   await clock.advance(HELD_MS_MAX);
   expect(back).toEqual(["b", "c"]);
+});
+
+test("slots: the only slot gives back all, and takes none until they have returned", async () => {
+  const world = setup(1);
+  await quicken(world);
+  const { clock, slots, take, begun, back } = world;
+  take("a", "b");
+  await clock.advance(HELD_MS_MAX / 2);
+  take("c");
+  slots.occupy("q");
+  await clock.advance(HELD_MS_MAX / 2);
+  expect(back).toEqual(["b", "c"]);
+  slots.handlerEnded("q");
+  slots.recorded();
+  slots.assign({ gotSlot: () => begun.push("d"), missedSlot: () => back.push("d") });
+  expect(back).toEqual(["b", "c", "d"]);
+  for (const _ of back) {
+    expect(slots.isGivingBack).toBe(true);
+    slots.release("q");
+  }
+  take("b");
+  expect(begun).toEqual(["quick", "a", "b"]);
 });
 
 test("slots: all that wait are given back at the end", async () => {

@@ -15,6 +15,9 @@
  * If handlers are quick, more tasks are taken than there are free slots ({@link TakeAhead}). They
  * get slots in order, or are given back after {@link HELD_MS_MAX} for another worker to run.
  *
+ * A worker with one slot keeps the order of its tasks. So it gives back all that it has taken
+ * ahead, also those whose take is still under way, and takes none until they have returned.
+ *
  * A zombie is a handler that still runs although its attempt is over. Up to `capacity` zombies may
  * leave their slots. A further one keeps its slot, as does a handler that runs on after the
  * worker's lease was lost. The worker reports such slots as `hanging`.
@@ -58,6 +61,7 @@ export class Slots {
   #zombies = 0;
   #hanging = 0;
   #peak = 0;
+  #isGivingBack = false;
 
   /** `onChange` is called whenever there may be a free slot, or one more hangs. */
   constructor(capacity: number, clock: Clock, onChange: () => void) {
@@ -69,6 +73,11 @@ export class Slots {
 
   get capacity(): number {
     return this.#capacity;
+  }
+
+  /** Whether no task is taken or started until all that were taken ahead have returned. */
+  get isGivingBack(): boolean {
+    return this.#isGivingBack;
   }
 
   /** Slots that are neither in use nor reserved. */
@@ -132,9 +141,23 @@ export class Slots {
 
   /** Gives a taken task a slot as soon as one is free. */
   assign(waiter: SlotWaiter): void {
+    if (this.#isGivingBack) {
+      waiter.missedSlot();
+      return;
+    }
     this.#waiting.push({ waiter, since: this.#clock.monotonic() });
     this.#assignWaiting();
     if (this.#waiting.length > 0) this.#scheduleGiveBack();
+  }
+
+  /**
+   * Call this when a task that counts in {@link used} is about to return to its queue. With one
+   * slot, all others that have not started return too, or they would pass it.
+   */
+  keepOrder(): void {
+    if (this.#capacity > 1) return;
+    this.#isGivingBack = true;
+    this.clear();
   }
 
   /** Requeues all tasks that wait for a slot. */
@@ -232,6 +255,7 @@ export class Slots {
    * nothing, and each one beyond that uses up a slot.
    */
   #remainingOf(slots: number): number {
+    if (this.#isGivingBack) return 0;
     return Math.max(0, Math.min(slots, 2 * slots - this.#recording) - this.#used);
   }
 
@@ -250,6 +274,7 @@ export class Slots {
 
   #onSlotFreed(): void {
     this.#assignWaiting();
+    if (this.#used === this.#running + this.#returning.size) this.#isGivingBack = false;
     this.#onChange();
   }
 
@@ -281,6 +306,7 @@ export class Slots {
       const until = this.#clock.monotonic() - HELD_MS_MAX;
       while (this.#waiting[0] && this.#waiting[0].since <= until) {
         this.#ahead.reset();
+        this.keepOrder();
         this.#waiting.shift()?.waiter.missedSlot();
       }
       if (this.#waiting.length > 0) this.#scheduleGiveBack();

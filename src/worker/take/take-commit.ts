@@ -84,8 +84,11 @@ export class TakeCommit {
     }
   }
 
-  /** Resolves when each reservation has started or is released. Never rejects. */
-  async run(signal: AbortSignal): Promise<void> {
+  /**
+   * Resolves when each reservation has started or is released. Never rejects. The commit is sent at
+   * once, but its tasks start only after the `earlier` takes have ended.
+   */
+  async run(signal: AbortSignal, earlier: readonly Promise<void>[]): Promise<void> {
     const { runtime, session, slots } = this.#deps;
     const endTiming = slots.timeTake();
     try {
@@ -94,6 +97,7 @@ export class TakeCommit {
       if (entries.length === 0) return;
       const answered = await this.#commit(entries, signal);
       endTiming();
+      if (earlier.length > 0) await Promise.all(earlier);
       const inDoubt = this.#applyAnswer(answered);
       if (inDoubt.length > 0) await this.#resolveDoubts(answered, inDoubt);
     } catch (error) {

@@ -143,14 +143,17 @@ export class SubqueueFollower implements TakingSource {
   }
 
   async #watch(after: Revision, signal: AbortSignal): Promise<void> {
-    const { store, arbiter, changed } = this.#deps;
+    const { store, arbiter, changed, onQueued } = this.#deps;
     for await (const { events, revision } of store.watch(this.#range, { after, signal })) {
       // The listing that follows the abort covers this batch.
       if (signal.aborted) return;
       this.revision = revision;
       // The arbiter counts a task's wait from when its revision was first seen.
       arbiter.sightings.note(revision);
-      for (const event of events) this.window.updates.apply(event);
+      for (const event of events) {
+        this.window.updates.apply(event);
+        if (event.type === "put") onQueued?.(event.entry);
+      }
       if (events.length > 0) changed();
       this.#nextBatch?.resolve(true);
       this.#nextBatch = undefined;
