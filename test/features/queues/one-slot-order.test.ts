@@ -79,8 +79,9 @@ test.each<[string, Scene]>([
   ["the tasks have a limit", { watchMs: 150, options: { limit: { running: 500 } } }],
   ["takes overtake each other", { answerMs: (take) => (take % 2 === 0 ? 40 : 2) }],
 ])("one slot: a backlog starts in order if %s", async (_, scene) => {
-  const { started, takeSizes } = await workOff(scene);
+  const { started, takeSizes, idleMsMax } = await workOff(scene);
   expect(started).toEqual(BACKLOG);
+  expect(idleMsMax).toBeLessThan(SHOWN_MS_MAX / 2);
   expect(Math.max(...takeSizes)).toBeGreaterThan(5);
 });
 
