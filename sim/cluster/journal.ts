@@ -32,6 +32,8 @@ export interface Waiting {
 interface Events {
   /** Something has changed that may let a task start, or keep it from starting. */
   change: [];
+  /** The handler of a task starts. */
+  start: [task: Waiting];
   /** A take has got a permit of this semaphore that was never free. */
   handover: [task: Waiting, taker: Member, semaphore: string];
 }
@@ -98,7 +100,11 @@ export class Journal {
   /** A handler uses a slot until the result is disposed of. */
   begin(member: Member, id: string): Disposable {
     const handler = { queue: this.history.tasks.get(id)?.spec?.queue ?? "" };
-    if (this.waiting.get(id)?.holder === member) this.waiting.delete(id);
+    const task = this.waiting.get(id);
+    if (task?.holder === member) {
+      this.waiting.delete(id);
+      this.events.emit("start", task);
+    }
     this.ranOn.set(id, member);
     member.handlers.add(handler);
     this.note(member, `starts ${id}`);

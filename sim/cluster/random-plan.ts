@@ -29,6 +29,7 @@ interface Shape {
 export function clusterPlanOf(seed: number): ClusterPlan {
   const chance = chanceFor(seed, "cluster");
   if (seed % 20 === 0) return steadyBacklogOf(seed, chance);
+  if (seed % 20 === 12) return oneSlotOf(seed, chance);
   if (seed % 5 === 1) return customersOf(seed, chance);
   const size = sizeOf(chance);
   const load = chance.pick(LOADS);
@@ -68,6 +69,17 @@ function steadyBacklogOf(seed: number, chance: Chance): ClusterPlan {
     arrivals: [{ at: SETUP_MS, ms: MINUTE_MS }, ...backlog],
     endsAt: backlog.length * gapMs,
   };
+}
+
+/** A single worker with one slot finds a backlog. Most tasks are so quick that it takes ahead. */
+function oneSlotOf(seed: number, chance: Chance): ClusterPlan {
+  const priorities = chance.pick([[0], [0, 0, 0, 9]]);
+  const arrivals = Array.from({ length: 100 }, (_, index) => ({
+    at: SETUP_MS + index,
+    ms: chance.happens(0.12) ? chance.between(100, 210) : chance.between(0.05, 0.5),
+    priority: chance.pick(priorities),
+  }));
+  return { seed, workers: [{ concurrency: 1, joinsAt: 3 * SETUP_MS }], arrivals, endsAt: 8_000 };
 }
 
 /** Several keys have a backlog, one a far longer one, for longer than any pass is excused. */

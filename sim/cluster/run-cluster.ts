@@ -10,6 +10,7 @@ import { Actor, type SimLife } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
 import type { Role } from "../world/plan-data.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
+import { checkBacklog } from "./backlog-check.ts";
 import { checkHandovers } from "./handover-check.ts";
 import { Journal } from "./journal.ts";
 import { Member } from "./member.ts";
@@ -42,6 +43,7 @@ export async function runClusterPlan(plan: ClusterPlan): Promise<Omit<Report, "p
   using _errors = noteErrors(journal);
   checkSlots(journal, plan);
   checkHandovers(journal);
+  checkBacklog(journal, plan);
   if (plan.restores) {
     const fail = journal.fail.bind(journal);
     new Restores({ seed: plan.seed, network, victims: () => workers, fail }, plan.restores);

@@ -8,7 +8,7 @@ function series(count: number, from: number, gapMs: number, work: Omit<Arrival, 
   return Array.from({ length: count }, (_, index) => ({ ...work, at: from + index * gapMs }));
 }
 
-/** Bugs that show only with several workers. */
+/** Bugs that show in the worlds of `sim/cluster`, most of them only with several workers. */
 export const CLUSTER_MUTATIONS: readonly Mutation[] = [
   {
     name: "full, and silent about it",
@@ -126,6 +126,29 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
         type: index % 2 === 0 ? "runningOne" : "unfinishedOne",
       })),
       endsAt: 3_000,
+    },
+  },
+  {
+    name: "only the overdue tasks given back",
+    bug: "A worker with one slot gives back some tasks that it took ahead, and starts later ones.",
+    source: "etask 0.10.0",
+    edits: [
+      {
+        file: "src/worker/take/slots.ts",
+        find: "if (this.#capacity > 1)",
+        replace: "if (this.#capacity > 0)",
+      },
+    ],
+    caughtBy: ["M6"],
+    when: "No fault: one worker with one slot finds a backlog in which every 7th task is slow.",
+    plan: {
+      seed: 1,
+      workers: [{ concurrency: 1, joinsAt: 600 }],
+      arrivals: Array.from({ length: 150 }, (_, index) => ({
+        at: 200 + index,
+        ms: index % 7 === 6 ? 150 : 0.05,
+      })),
+      endsAt: 8_000,
     },
   },
 ];

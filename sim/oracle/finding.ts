@@ -80,7 +80,7 @@ export type ReplaceInvariant = `U${1 | 2 | 3 | 4 | 5 | 6 | 7}`;
 export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
 
 /** The same in `sim/cluster`. */
-export type ClusterInvariant = "M1" | "M5";
+export type ClusterInvariant = "M1" | "M5" | "M6";
 
 /** The same in `sim/restores`. */
 export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5 | 6}`;
