@@ -1,101 +1,106 @@
-/** Job schedulers, as schedules of etask. */
+/**
+ * Job schedulers, as schedules of etask.
+ *
+ * As in BullMQ, an upsert replaces the job that has not started. It is a compare-and-swap, so of
+ * several instances that upsert one change, only the first sees a change. A job that is due at once
+ * is a buffered run of the schedule: it is stored with the change, and waits for the previous job.
+ */
+import { isDeepStrictEqual } from "node:util";
 import { systemClock } from "../base/time/clock.ts";
-import { ScheduleExistsError, type ScheduleSettings, type ScheduleView } from "../index.ts";
-import { addJob, checkForStore } from "./add-jobs.ts";
+import { ScheduleConflictError, type ScheduleView, type TaskView } from "../index.ts";
+import { checkForStore } from "./add-jobs.ts";
+import { type JobOwner, jobOf } from "./job.ts";
 import { settingsOf } from "./job-options.ts";
 import { scheduledJobId, scheduleName } from "./names.ts";
-import { invalid, refuseUnknown, unsupported } from "./refusals.ts";
-import { type JobInput, jobInputOf, pack, unpack } from "./stored-job.ts";
+import { hasTimes, type Repeat, repeatOf, timesOf } from "./repeat.ts";
+import { type JobInput, jobInputOf, unpack } from "./stored-job.ts";
 import type { StoredQueue } from "./stored-queue.ts";
 import type { JobSchedulerJson, RepeatOptions } from "./types.ts";
 
-/** The options of a scheduler as they were given, with dates in milliseconds. */
-type Repeat = Pick<
-  JobSchedulerJson,
-  "pattern" | "every" | "tz" | "limit" | "startDate" | "endDate"
->;
+const TRIES_MAX = 200;
 
-function repeatOf(given: RepeatOptions): Repeat {
-  refuseUnknown("a scheduler", given, "pattern every tz startDate endDate limit immediately");
-  const { pattern, every, tz, limit, startDate, endDate, immediately } = given;
-  if (!pattern === !every) throw invalid("A scheduler", "given either pattern or every", given);
-  if (immediately && startDate) throw unsupported("immediately with startDate", "Remove one.");
-  if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1)) {
-    throw invalid("limit", "an integer from 1", limit);
-  }
-  const dates = { startDate: msOf("startDate", startDate), endDate: msOf("endDate", endDate) };
-  return pack({ pattern, every, tz, limit, ...dates }) as Repeat;
-}
-
-function msOf(field: string, date: RepeatOptions["endDate"]): number | undefined {
-  const ms = date ? new Date(date).getTime() : undefined;
-  if (Number.isNaN(ms)) throw invalid(field, "a date", date);
-  return ms;
-}
-
-/** The times of a schedule. `first` is that of a job which is added at once, beside it. */
-async function timesOf(queue: StoredQueue, repeat: Repeat, first: number | undefined) {
-  const { pattern = "", every, tz, limit, startDate, endDate = Infinity } = repeat;
-  const start = first === undefined ? startDate : first + (every ?? 1);
-  const timeZone = tz ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const times: ScheduleSettings = {
-    ...(every ? { every } : { cron: pattern, timeZone }),
-    ...(start !== undefined && { start: new Date(start) }),
-  };
-  let end = endDate;
-  if (limit !== undefined) {
-    const left = first === undefined ? limit : limit - 1;
-    if (left === 0) return undefined;
-    const last = every
-      ? Number(start) + (left - 1) * every
-      : (await queue.app.schedules.preview(times, left)).at(-1);
-    end = Math.min(end, Number(last ?? Infinity));
-  }
-  if (end < Math.max(start ?? 0, systemClock.now())) return undefined;
-  // The end has to be after the start, also if there is only one run.
-  return end === Infinity ? times : { ...times, end: new Date(end + 1) };
+/** A call of `upsertJobScheduler`. */
+interface Upsert {
+  readonly owner: JobOwner;
+  readonly queue: StoredQueue;
+  readonly input: JobInput & { readonly scheduler: string; readonly repeat: Repeat };
+  readonly immediately: boolean;
 }
 
 /** Creates or changes a scheduler. Returns the id of its next job. */
-export async function upsertScheduler(
-  queue: StoredQueue,
+export function upsertScheduler(
+  owner: JobOwner,
   scheduler: string,
   given: RepeatOptions,
   template: JobInput,
 ): Promise<string> {
-  const { schedules } = queue.app;
-  const name = scheduleName(queue.key, scheduler);
-  const repeat = repeatOf(given);
-  checkForStore(queue, template.opts);
-  const before = await schedules.get(name);
-  const now = systemClock.now();
-  const isSame = JSON.stringify(Object(before?.input).repeat) === JSON.stringify(repeat);
-  const { startDate = 0, endDate = Infinity } = repeat;
-  const startsNow = (repeat.every || given.immediately) && startDate <= now && now <= endDate;
-  const first = startsNow && !isSame ? now : undefined;
-  const times = before && isSame ? timesIn(before) : await timesOf(queue, repeat, first);
-  let next: Date | undefined;
-  if (times) {
-    const input = { ...template, scheduler, repeat };
-    const settings = settingsOf(template.opts, queue.priorities);
-    const options = { task: queue.key, input, overlap: "bufferOne" as const, ...settings };
-    try {
-      await schedules.create(name, { ...options, ...times }, { replace: before !== undefined });
-    } catch (error) {
-      // Another process has created it meanwhile, and adds the first job.
-      if (!(error instanceof ScheduleExistsError)) throw error;
-      return upsertScheduler(queue, scheduler, given, template);
+  return owner.use(async (queue) => {
+    const input = { ...template, scheduler, repeat: repeatOf(given) };
+    checkForStore(queue, template.opts);
+    const immediately = Boolean(given.immediately && given.pattern);
+    for (let tries = 0; tries < TRIES_MAX; tries += 1) {
+      const next = await tryUpsert({ owner, queue, input, immediately });
+      if (next !== undefined) return scheduledJobId(scheduler, next);
     }
-    if (first === undefined) next = (await schedules.get(name))?.nextRun;
-  } else if (before) await schedules.remove(name);
-  const jobId = scheduledJobId(scheduler, first ?? next?.getTime() ?? now);
-  if (first === undefined) return jobId;
-  return addJob(queue, { input: { ...template, scheduler, opts: { ...template.opts, jobId } } });
+    throw new ScheduleConflictError(`The scheduler ${scheduler} kept changing. Try again later.`);
+  });
 }
 
-function timesIn({ every, cron, timeZone, start, end }: ScheduleView): ScheduleSettings {
-  const when = every ? { every } : { cron: String(cron), timeZone: String(timeZone) };
-  return { ...when, ...(start && { start }), ...(end && { end }) };
+/** Returns the time of the next job, or `undefined` if the schedule has changed meanwhile. */
+async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
+  const { queue, input, immediately } = upsert;
+  const { schedules } = queue.app;
+  const name = scheduleName(queue.key, input.scheduler);
+  const before = await schedules.get(name);
+  const waiting = before ? await unstartedRuns(upsert, before) : new Map<number, TaskView>();
+  const now = systemClock.now();
+  const { every, startDate = 0, limit } = input.repeat;
+  const isSame = !immediately && isDeepStrictEqual(before?.input, input);
+  const goesOn = before && (every ? every === before.every : isSame);
+  const startsNow = immediately || (every && startDate <= now);
+  const first = startsNow ? [now] : [];
+  const due = (goesOn ? dueRuns(before, waiting, now) : first).slice(0, limit);
+  const origin = goesOn && before.start ? Number(before.start) : Math.max(startDate, now);
+  const { times, next } = await timesOf(queue.app, input.repeat, { now, origin, due });
+  const buffered = due.filter((tick) => !(isSame && waiting.has(tick)));
+  const isStored =
+    before &&
+    isSame &&
+    hasTimes(before, times) &&
+    `${buffered}` === `${before.buffered.map(Number)}`;
+  if (isStored) return next;
+
+  const settings = settingsOf(input.opts, queue.priorities);
+  const options = { task: queue.key, input, overlap: "bufferOne" as const, ...settings, ...times };
+  if (!times) await schedules.remove(name);
+  else if (!(await schedules.swap(name, before, options, buffered))) return undefined;
+  if (!isSame) await queue.removeAll([...waiting.values()]);
+  if (buffered.length > 0) await schedules.startBuffered(name);
+  return next;
+}
+
+/** The tasks of the scheduler's jobs that have not started, by their time. */
+async function unstartedRuns({ owner, queue, input }: Upsert, schedule: ScheduleView) {
+  const { runs, start, every } = schedule;
+  const open = runs.filter(({ state }) => state === "pending" || state === "scheduled");
+  const ticks = open.filter(({ triggered }) => !triggered).map(({ tick }) => Number(tick));
+  // compat(data): 0.10 added the first job beside the schedule, just before its start.
+  if (start) ticks.unshift(Number(start) - (every ?? 1));
+  const tasks = new Map<number, TaskView>();
+  for (const tick of ticks) {
+    const task = await queue.app.tasks.get(queue.taskId(scheduledJobId(input.scheduler, tick)));
+    if (!task || task.finishedAt || task.state === "running") continue;
+    if (jobOf(owner, queue, task).attemptsStarted === 0) tasks.set(tick, task);
+  }
+  return tasks;
+}
+
+/** The times of the jobs that are due and have not started, whether they are stored yet or not. */
+function dueRuns(schedule: ScheduleView, waiting: Map<number, TaskView>, now: number): number[] {
+  const { buffered, nextRun } = schedule;
+  const overdue = nextRun && Number(nextRun) <= now ? [nextRun] : [];
+  const later = buffered.length > 0 ? buffered : overdue;
+  return [...new Set([...waiting.keys(), ...later.map(Number)])];
 }
 
 /** The scheduler of a schedule. */

@@ -117,7 +117,8 @@ test("bullmq: a scheduler starts at once, is not restarted by an upsert, and has
   const { queue, work } = await open();
   const upsert = () => queue.upsertJobScheduler("s:1", { every: 1_000, limit: 2 }, { data: 7 });
   const first = await upsert();
-  const second = await upsert();
+  expect((await upsert()).id).toBe(first.id);
+  const second = { id: `repeat:s:1:${(await queue.getJobScheduler("s:1"))?.next}` };
   const completed = await next(
     work(async () => {}),
     "completed",
@@ -125,7 +126,7 @@ test("bullmq: a scheduler starts at once, is not restarted by an upsert, and has
   );
   const expected = [first, second].map(({ id }) => ({ id, data: 7, repeatJobKey: "s:1" }));
   expect(completed.map(([job]) => job)).toMatchObject(expected);
-  expect(await second.getState()).toBe("completed");
+  expect(await queue.getJobState(second.id)).toBe("completed");
   expect(await queue.getJobScheduler("s:1")).not.toHaveProperty("next");
   expect(await queue.removeJobScheduler("s:1")).toBe(true);
 });

@@ -1,0 +1,96 @@
+/** Checks the options of a scheduler, and converts them to the times of a schedule. */
+import { systemClock } from "../base/time/clock.ts";
+import type { App, ScheduleSettings, ScheduleView } from "../index.ts";
+import { cronOf } from "./patterns.ts";
+import { invalid, refuseUnknown, unsupported } from "./refusals.ts";
+import { pack } from "./stored-job.ts";
+import type { JobSchedulerJson, RepeatOptions } from "./types.ts";
+
+/** The options of a scheduler as they were given, with dates in milliseconds. */
+export type Repeat = Pick<
+  JobSchedulerJson,
+  "pattern" | "every" | "tz" | "limit" | "startDate" | "endDate"
+>;
+
+/** etask previews at most so many times of a pattern. */
+export const PATTERN_LIMIT_MAX = 1_000;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+export function repeatOf(given: RepeatOptions): Repeat {
+  refuseUnknown("a scheduler", given, "pattern every tz startDate endDate limit immediately");
+  const { pattern, tz, limit, startDate, endDate, immediately } = given;
+  if (!pattern === !given.every)
+    throw invalid("A scheduler", "given either pattern or every", given);
+  // BullMQ also takes digits, such as those of an environment variable.
+  const every = given.every ? Number(given.every) : undefined;
+  if (every !== undefined && !(every >= 1_000)) {
+    throw invalid("every", "a number of milliseconds from 1000", given.every);
+  }
+  if (immediately && startDate) throw unsupported("immediately with startDate", "Remove one.");
+  const limitMax = pattern ? PATTERN_LIMIT_MAX : Infinity;
+  if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= limitMax)) {
+    throw invalid(
+      "limit",
+      `an integer from 1${pattern ? ` to ${limitMax} with pattern` : ""}`,
+      limit,
+    );
+  }
+  const dates = { startDate: msOf("startDate", startDate), endDate: msOf("endDate", endDate) };
+  if (Number(dates.endDate) < systemClock.now()) throw invalid("endDate", "in the future", endDate);
+  return pack({ pattern, every, tz, limit, ...dates }) as Repeat;
+}
+
+function msOf(field: string, date: RepeatOptions["endDate"]): number | undefined {
+  const ms = date ? new Date(date).getTime() : undefined;
+  if (Number.isNaN(ms)) throw invalid(field, "a date", date);
+  return ms;
+}
+
+/** Where a scheduler stands at an upsert. */
+interface Standing {
+  readonly now: number;
+  /** The time from which `every` counts. */
+  readonly origin: number;
+  /** The times of the jobs that are due. They count towards `limit`. */
+  readonly due: readonly number[];
+}
+
+/** The times of a schedule, unless no job is left, and the time of the next job. */
+export async function timesOf(
+  app: App,
+  repeat: Repeat,
+  { now, origin, due }: Standing,
+): Promise<{ times?: ScheduleSettings; next: number }> {
+  const { every, limit, endDate = Infinity } = repeat;
+  const times = every ? { every, start: new Date(origin) } : patternTimes(repeat);
+  const left = (limit ?? Infinity) - due.length;
+  const count = every || !limit ? 1 : Math.max(1, left);
+  const coming = (await app.schedules.preview(times, count)).map(Number);
+  const [first = Infinity] = coming;
+  const last = every ? first + (left - 1) * every : limit ? coming.at(-1) : Infinity;
+  const end = Math.min(endDate, last ?? now);
+  const next = due[0] ?? first;
+  if (left > 0 && first <= end) {
+    return { times: end === Infinity ? times : { ...times, end: new Date(end) }, next };
+  }
+  if (due.length === 0) return { next: now };
+  // Only the due jobs are left. A schedule must have had an instant, so it starts in the past.
+  return { times: { ...times, start: new Date(every ? next : 0), end: new Date(now) }, next };
+}
+
+/** The zone of a pattern without `tz`. */
+export function localTimeZone(): string {
+  return Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
+
+function patternTimes({ pattern = "", tz, startDate }: Repeat): ScheduleSettings {
+  const timeZone = tz || localTimeZone();
+  // In BullMQ, a pattern first runs after `startDate`, not at it.
+  return { cron: cronOf(pattern), timeZone, ...(startDate && { start: new Date(startDate + 1) }) };
+}
+
+/** Whether a schedule has these times already. */
+export function hasTimes(schedule: ScheduleView, times: ScheduleSettings = {}): boolean {
+  const fields = ["every", "cron", "timeZone", "start", "end"] as const;
+  return fields.every((field) => schedule[field]?.valueOf() === times[field]?.valueOf());
+}
