@@ -3,7 +3,7 @@
  * module into each entry point, so the copies share their state.
  */
 import { processWide } from "../base/process/process-wide.ts";
-import { type App, createApp, InvalidOptionsError } from "../index.ts";
+import { type App, type AppOptions, createApp, InvalidOptionsError } from "../index.ts";
 
 /** An app, and the function that ends its use. */
 export interface AppInUse {
@@ -33,8 +33,13 @@ export function isEtcd(url: string | undefined): boolean {
   return /^\s*etcds?:/i.test(url ?? "");
 }
 
+/** The options of the app on a store's URL. */
+export function appOptionsFor(store: string): AppOptions {
+  return { store, payloadBytesMax: isEtcd(store) ? "1MiB" : "8MiB" };
+}
+
 function openApp(store: string) {
-  return createApp({ store, payloadBytesMax: isEtcd(store) ? "1MiB" : "8MiB" });
+  return createApp(appOptionsFor(store));
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if there is neither an app nor a store. */

@@ -13,6 +13,7 @@
 export { useApp } from "./apps.ts";
 export { DelayedError, RateLimitError, UnrecoverableError, WaitingError } from "./errors.ts";
 export { Job } from "./job.ts";
+export { type MoveOptions, type MoveReport, moveJobs } from "./move/move-jobs.ts";
 export type { Processor } from "./processing.ts";
 export { type DataOf, Queue, type QueueListener } from "./queue.ts";
 export { QueueBase, type TypedEmitter } from "./queue-base.ts";

@@ -1,0 +1,60 @@
+/** What a move needs of a queue on either side, and the form in which it carries the contents. */
+import type { Job } from "../job.ts";
+import type { Queue } from "../queue.ts";
+import type { JobsOptions, JobTemplate, RepeatOptions, Untyped } from "../types.ts";
+
+/** A job that has not ended, as it is added on the other side. */
+export interface MovedJob {
+  readonly id: string;
+  readonly name: string;
+  readonly data: unknown;
+  readonly opts: JobsOptions;
+  readonly dueAt: number;
+}
+
+/** A scheduler with jobs to come, as it is upserted on the other side. */
+export interface MovedScheduler {
+  readonly repeat: RepeatOptions;
+  readonly template: JobTemplate;
+  /** When its next job is due, if that is known. */
+  readonly next?: number;
+}
+
+/** The contents of a queue. Each entry is read on demand, and throws if it cannot be moved. */
+export interface Contents {
+  /** By id, in the order in which they run. */
+  readonly jobs: Map<string, () => Promise<MovedJob | undefined>>;
+  /** By key. `undefined` stands for one whose last job is among `jobs`. */
+  readonly schedulers: Map<string, () => Promise<MovedScheduler | undefined>>;
+}
+
+/** One queue, in Redis or in etask's store. */
+export interface Side {
+  /** Its place, as messages name it. */
+  readonly place: string;
+  readonly queue: Queue;
+  /** Whether the queue has been used there. */
+  exists(): Promise<boolean>;
+  workerCount(): Promise<number>;
+  /** What keeps the whole queue from leaving, each with its remedy. */
+  obstacles(): Promise<string[]>;
+  contents(): Promise<Contents>;
+}
+
+/**
+ * The options of a job or template, without those that only say where it came from. Unknown ones
+ * stay, so that they are refused.
+ */
+export function carriedOptions(opts: Untyped = {}): JobsOptions {
+  const { jobId, delay, timestamp, repeat, repeatJobKey, prevMillis, telemetry, ...rest } = opts;
+  return rest;
+}
+
+/** A job with the attempts that it has left. */
+export function movedJob(job: Job, id: string, dueAt: number): MovedJob {
+  const { deduplication: given, sizeLimit: _checked, ...opts } = carriedOptions(job.opts);
+  const attempts = Math.max(1, (opts.attempts || 1) - job.attemptsMade);
+  const deduplication = given && !given.ttl ? { id: given.id } : undefined;
+  const { name, data, priority } = job;
+  return { id, name, data, dueAt, opts: { ...opts, attempts, deduplication, priority } };
+}

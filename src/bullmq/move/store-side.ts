@@ -1,0 +1,110 @@
+/** A queue of `etask/bullmq`. */
+import type { App, ScheduleView, TaskView } from "../../index.ts";
+import { cronOf } from "../patterns.ts";
+import type { Queue } from "../queue.ts";
+import { localTimeZone, PATTERN_LIMIT_MAX } from "../repeat.ts";
+import { schedulerOf, schedulesOf } from "../schedulers.ts";
+import { jobInputOf, stateOf } from "../stored-job.ts";
+import type { StoredQueue } from "../stored-queue.ts";
+import {
+  type Contents,
+  carriedOptions,
+  type MovedJob,
+  type MovedScheduler,
+  movedJob,
+  type Side,
+} from "./side.ts";
+
+const PAGE_SIZE = 100;
+const BULLMQ_KEYS =
+  "id|meta|events|marker|pc|wait|paused|prioritized|delayed|active|completed|failed|repeat|" +
+  "limiter|stalled|stalled-check|waiting-children";
+/** Ids that BullMQ refuses, and the names of its own keys. */
+const RESERVED_ID = new RegExp(`:|^(\\d+|${BULLMQ_KEYS})$`);
+
+/** `stored` is the open form of `queue`. */
+export class StoreSide implements Side {
+  readonly place = "etask's store";
+  readonly queue: Queue;
+  readonly #stored: StoredQueue;
+
+  constructor(queue: Queue, stored: StoredQueue) {
+    this.queue = queue;
+    this.#stored = stored;
+  }
+
+  async exists(): Promise<boolean> {
+    const { app, prefix } = this.#stored;
+    const { items } = await app.tasks.list({ prefix, limit: 1 });
+    return items.length > 0 || (await schedulesOf(this.#stored)).length > 0;
+  }
+
+  workerCount(): Promise<number> {
+    return this.queue.getWorkersCount();
+  }
+
+  async obstacles(): Promise<string[]> {
+    const active = await this.queue.getActive();
+    return active.map(({ id }) => `The job ${id} is running. Let a Worker finish it.`);
+  }
+
+  async contents(): Promise<Contents> {
+    const { app, key, prefix } = this.#stored;
+    const filter = { prefix, name: key, state: ["pending", "scheduled"] as const };
+    const found: { id: string; dueAt: number; order: number }[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await app.tasks.list({ ...filter, limit: PAGE_SIZE, ...(cursor && { cursor }) });
+      for (const task of page.items) {
+        const id = this.#stored.jobId(task.id, jobInputOf(task.input));
+        found.push({ id, dueAt: dueTimeOf(task), order: Number(task.createdAt) });
+      }
+      cursor = page.cursor;
+    } while (cursor);
+    const { jobs, schedulers }: Contents = { jobs: new Map(), schedulers: new Map() };
+    found.sort((one, other) => one.order - other.order);
+    for (const { id, dueAt } of found) jobs.set(id, () => this.#job(id, dueAt));
+    for (const schedule of await schedulesOf(this.#stored)) {
+      if (!schedule.nextRun && !schedule.paused) continue;
+      schedulers.set(schedulerOf(schedule).key, () => movedScheduler(app, schedule));
+    }
+    return { jobs, schedulers };
+  }
+
+  async #job(id: string, dueAt: number): Promise<MovedJob | undefined> {
+    const job = await this.queue.getJob(id);
+    if (!job) return undefined;
+    const tree = await this.#stored.app.tasks.tree(this.#stored.taskId(id));
+    if (tree?.steps.length) {
+      throw new Error("It has steps, which BullMQ would run again. Let a Worker finish it.");
+    }
+    return movedJob(job, RESERVED_ID.test(id) ? `moved-${encodeURIComponent(id)}` : id, dueAt);
+  }
+}
+
+function dueTimeOf(task: TaskView): number {
+  return stateOf(task) === "delayed" ? Number(task.dueAt ?? 0) : 0;
+}
+
+async function movedScheduler(app: App, schedule: ScheduleView): Promise<MovedScheduler> {
+  if (schedule.paused) {
+    throw new Error(
+      `It is paused, which BullMQ lacks. Run: etask schedules resume ${schedule.name}`,
+    );
+  }
+  const { name, template, next, pattern, every, endDate, ...given } = schedulerOf(schedule);
+  if (pattern) cronOf(pattern);
+  const { timeZone } = schedule;
+  const tz = given.tz ?? (timeZone === localTimeZone() ? undefined : timeZone);
+  const limit = given.limit && (await runsLeft(app, schedule));
+  return {
+    repeat: { pattern, every, tz, endDate, limit, startDate: every ? next : given.startDate },
+    template: { name, data: template?.data, opts: carriedOptions(template?.opts) },
+  };
+}
+
+/** The number of jobs that a schedule with an end has yet to add. */
+async function runsLeft(app: App, { name, every, nextRun, end }: ScheduleView): Promise<number> {
+  if (every) return Math.floor((Number(end) - Number(nextRun)) / every) + 1;
+  return Math.max(1, (await app.schedules.preview(name, PATTERN_LIMIT_MAX)).length);
+}

@@ -1,0 +1,182 @@
+import { randomUUID } from "node:crypto";
+import { describe, expect, test } from "vitest";
+import { startEtcd } from "../../support/etcd-server.ts";
+import {
+  DESCRIBE,
+  FILL,
+  FILL_REFUSED,
+  killedAt,
+  program,
+  SNAPSHOT,
+  work,
+} from "./from-bullmq-programs.ts";
+import { blockWith, evaluating, projectForFile, startRedis } from "./from-bullmq-project.ts";
+
+const HOUR = 3_600_000;
+
+describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) => {
+  const { run } = projectForFile(peer);
+
+  async function setUp(store = `embedded:${randomUUID()}`) {
+    const env = { REDIS_URL: `redis://127.0.0.1:${await startRedis()}`, ETASK_STORE: store };
+    const script = (args: string) => ["move-jobs.mjs", ...args.split(" ")];
+    return {
+      env,
+      evaluate: (text: string) => run(evaluating(text), env),
+      move: (args: string) => run(["node", ...script(args)], env),
+      refusal: (args: string, more = {}) => run(["node", ...script(args)], { ...env, ...more }, 1),
+      kill: (args: string, at: string) => run(["node", "--import", at, ...script(args)], env, null),
+    };
+  }
+
+  test("moves a used Redis to etask and back, through SIGKILLs", async () => {
+    const { evaluate, move, kill } = await setUp();
+    const look = async () => JSON.parse(await evaluate(DESCRIBE));
+    const moveAndLook = async (direction: string, from: string, to: string) => {
+      const args = `${direction} reports mail`;
+      await kill(args, killedAt(to, "add", 50));
+      await kill(args, killedAt(from, "remove", 50));
+      await move(args);
+      return look();
+    };
+    await evaluate(FILL);
+    const { redis: full } = await look();
+    expect(full).toMatchObject({
+      reports: ["due", "paused"],
+      paused: [false, true],
+      ended: [1, 1],
+    });
+    expect(full.jobs).toHaveLength(118);
+    const { finished, limited, due, ...others } = full.schedulers;
+    const schedulers = {
+      ...others,
+      limited: { ...limited, limit: 4 },
+      due: { ...due, limit: 1, next: due.next + 2 * HOUR },
+    };
+    const empty = { ...full, jobs: [], reports: [] };
+
+    expect(await moveAndLook("to-etask", "bullmq", "etask/bullmq")).toEqual({
+      redis: { ...empty, schedulers: { finished } },
+      etask: { ...full, schedulers, ended: [0, 0] },
+    });
+    expect(await moveAndLook("to-redis", "etask/bullmq", "bullmq")).toEqual({
+      redis: { ...full, schedulers: { ...schedulers, finished } },
+      etask: { ...empty, schedulers: {}, ended: [0, 0] },
+    });
+
+    expect(await move("to-etask mail reports")).toMatch(/mail\W+118\W+0\W+reports\W+2\W+4/);
+    const named = ["by hand", "stalled", "custom", "urgent", "unimportant", "throttled"];
+    const expected = [...Array(110).keys(), ...named].sort().join();
+    expect((await evaluate(work(116))).split("\n")).toContain(expected);
+  });
+
+  test("names all that it cannot move, and changes nothing in any queue", async () => {
+    const { evaluate, refusal } = await setUp();
+    await evaluate(FILL_REFUSED);
+    const before = await evaluate(SNAPSHOT);
+    const said = await refusal("to-etask good bad goood", { TZ: "Pacific/Chatham" });
+    expect(said.match(/^- queue .*/gm)?.sort()).toEqual(
+      [
+        /bad, job child: It belongs to a flow/,
+        /bad, job large: .*at most 8388608.* let the job run/,
+        /bad, job last: .*lifo/,
+        /bad, job ready: It belongs to a flow/,
+        /bad, job taken: Another job, which is waiting/,
+        /bad, scheduler days: .*BullMQ 5 and 6 read differently/,
+        /bad, scheduler fast: every must be/,
+        /bad, scheduler large: .*at most 16384/,
+        /bad, scheduler local: .*Set TZ/,
+        /bad, scheduler nightly: It is the repeatable job backup/,
+        /bad, scheduler taken: Another scheduler/,
+        /bad: It has a global concurrency/,
+        /bad: It has a global rate limit/,
+        /bad: The job dead is running, or has stalled/,
+        /bad: The job parent waits for its children/,
+        /goood: It is not in Redis with the prefix bull/,
+      ].map((problem) => expect.stringMatching(problem)),
+    );
+    expect(await evaluate(SNAPSHOT)).toBe(before);
+
+    const calls = said.match(/queue\.remove\w+\(.*?\)/g) ?? [];
+    expect(calls).toHaveLength(3);
+    await evaluate(program(`const queue = open("bad", bullmq5); await ${calls.join("; await ")};`));
+    expect(await refusal("to-etask bad")).not.toMatch(/global|repeatable/);
+  });
+
+  test("refuses a wrong prefix, and workers on either side, but not in another database", async () => {
+    const { evaluate } = await setUp();
+    const said = await evaluate(
+      program(`
+        const move = (options) => etask
+          .moveJobs("to-etask", ["mail"], { Queue: bullmq.Queue, connection, ...options })
+          .then(JSON.stringify, ({ message }) => message).then(console.log);
+        await open("mail").add("send", 1, { delay: HOUR });
+        await move({ prefix: "other" });
+        const elsewhere = connection.duplicate({ db: 1 });
+        for (const [library, connection] of [[bullmq, opened[0].opts.connection], [etask], [bullmq, elsewhere]]) {
+          const worker = new library.Worker("mail", async () => {}, { connection });
+          const queue = new library.Queue("mail", { connection });
+          while ((await queue.getWorkersCount()) === 0) await new Promise(setImmediate);
+          await move();
+          await Promise.all([worker.close(), queue.close()]);
+        }
+        await elsewhere.quit();
+      `),
+    );
+    expect(said.match(/^(- queue|\{"mail).*/gm)).toEqual([
+      expect.stringContaining("It is not in Redis with the prefix other"),
+      expect.stringContaining("Workers run on Redis"),
+      expect.stringContaining("Workers run on etask's store"),
+      '{"mail":{"jobs":1,"schedulers":0}}',
+    ]);
+  });
+
+  test("going back keeps due times, and refuses steps and a paused scheduler", async () => {
+    const { env, evaluate, move, refusal } = await setUp();
+    await evaluate(
+      program(`
+        const mail = open("mail", etask);
+        for (const jobId of ["steps", "meta"]) await mail.add("send", 1, { jobId, attempts: 2, backoff: HOUR });
+        await mail.upsertJobScheduler("yearly", { pattern: "0 9 1 1 *" });
+        const worker = new etask.Worker("mail", async ({ id, ctx }) => {
+          if (id === "steps") await ctx.step("charge", () => 1);
+          throw new Error("busy");
+        });
+        await new Promise((resolve) => worker.on("failed", ({ id }) => id === "meta" && resolve()));
+        await worker.close();
+      `),
+    );
+    await run(["etask", "schedules", "pause", "bull-mail.yearly"], env);
+    const said = await refusal("to-redis mail male");
+    expect(said).toContain("queue mail, job steps: It has steps");
+    expect(said).toContain("queue male: It is not in etask's store");
+    const [, resume = ""] = /scheduler yearly: .*Run: (.*)/.exec(said) ?? [];
+    await run(resume.split(" "), env);
+    await run(["etask", "tasks", "cancel", "bull-mail.steps"], env);
+    await move("to-redis mail");
+    const { redis } = JSON.parse(await evaluate(DESCRIBE));
+    expect(redis.jobs).toContainEqual(expect.objectContaining({ id: "meta", due: 1, attempts: 1 }));
+  });
+
+  test("on etcd, a job needs its removal, which the script can give", async () => {
+    await using etcd = await startEtcd();
+    const { env, evaluate, refusal } = await setUp(etcd.url);
+    await evaluate(
+      program(`
+        await open("mail").add("send", 1, { removeOnFail: false });
+        await open("reports").upsertJobScheduler("yearly", { pattern: "0 9 1 1 *" });
+      `),
+    );
+    const said = await refusal("to-etask mail reports");
+    expect(said).toMatch(/job 1: .*without removeOnComplete.*\n.*scheduler yearly: .*without/);
+    const [advised] = /defaultJobOptions: \{.*?\}/.exec(said) ?? [];
+    const script = blockWith("// move-jobs.mjs").replace(
+      "connection }",
+      `connection, ${advised} }`,
+    );
+    await run([...evaluating(script), "-", "to-etask", "mail", "reports"], env);
+    const { etask } = JSON.parse(await evaluate(DESCRIBE));
+    expect(etask.jobs).toMatchObject([{ options: [null, 1_000, 5_000, null, null] }]);
+    expect(Object.keys(etask.schedulers)).toEqual(["yearly"]);
+  });
+});
