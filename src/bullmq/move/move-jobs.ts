@@ -60,7 +60,6 @@ export async function moveJobs(
   const { connection, prefix = "bull", defaultJobOptions: defaults = {} } = options;
   const appOptions = options.appOptions ?? appOptionsFor(storeUrl());
   await using app = await createApp(appOptions);
-  await using rehearsal = new Rehearsal(appOptions, app.store.url);
   const opened: Queue[] = [];
   try {
     const moves: QueueMove[] = [];
@@ -74,7 +73,9 @@ export async function moveJobs(
       const [from, to] = direction === "to-etask" ? [redis, store] : [store, redis];
       moves.push({ name, from, to, defaults, contents: await from.contents() });
     }
-    await check(moves, direction === "to-etask" ? rehearsal : undefined);
+    await check(moves, (name) =>
+      direction === "to-etask" ? new Rehearsal(name, appOptions, app.store.url) : undefined,
+    );
     const report: MoveReport = {};
     for (const move of moves) report[move.name] = await copy(move);
     for (const move of moves) await remove(move);
@@ -118,10 +119,14 @@ function withRemoval<Item extends { opts?: JobsOptions | undefined }>(
   return { ...item, opts };
 }
 
-async function check(moves: readonly QueueMove[], rehearsal?: Rehearsal): Promise<void> {
+async function check(
+  moves: readonly QueueMove[],
+  rehearse: (name: string) => Rehearsal | undefined,
+): Promise<void> {
   const shown = await unknownQueues(moves);
   let count = shown.length;
   for (const move of moves) {
+    await using rehearsal = rehearse(move.name);
     for await (const problem of problemsOf(move, rehearsal)) {
       count += 1;
       if (count <= PROBLEMS_SHOWN_MAX) shown.push(`- queue ${move.name}${problem}`);

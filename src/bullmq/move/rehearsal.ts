@@ -10,13 +10,15 @@ import type { MovedJob, MovedScheduler } from "./side.ts";
 /** The store is replaced after so many uses, because it keeps all that it was given. */
 const USES_MAX = 100;
 
-/** Stands in for the app with these options. Its methods throw what that app would. */
+/** Stands in for a queue of the app with these options. Its methods throw what that queue would. */
 export class Rehearsal implements AsyncDisposable {
+  readonly #name: string;
   readonly #options: AppOptions;
   readonly #isEtcd: boolean;
   #open: { readonly app: App; readonly queue: Queue; uses: number } | undefined;
 
-  constructor(options: AppOptions, url: string | undefined) {
+  constructor(name: string, options: AppOptions, url: string | undefined) {
+    this.#name = name;
     this.#options = { ...options, store: "memory:", logger: false };
     this.#isEtcd = isEtcd(url);
   }
@@ -50,7 +52,7 @@ export class Rehearsal implements AsyncDisposable {
     if (this.#open?.uses === USES_MAX) await this[Symbol.asyncDispose]();
     if (!this.#open) {
       const app = await createApp(this.#options);
-      this.#open = { app, queue: new Queue("moved", { app }), uses: 0 };
+      this.#open = { app, queue: new Queue(this.#name, { app }), uses: 0 };
     }
     this.#open.uses += 1;
     return this.#open.queue;

@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
-import type { Job, Queue, RepeatOptions } from "../../../src/bullmq/index.ts";
+import { systemClock } from "../../../src/base/time/clock.ts";
+import { type Job, Queue, type RepeatOptions } from "../../../src/bullmq/index.ts";
+import { createApp } from "../../../src/index.ts";
 import { gate, next, open } from "./quick.ts";
 
 const HOUR = 3_600_000;
@@ -61,6 +63,20 @@ test.each<RepeatOptions>([
   await runOne();
   expect(timeOf(await upsert({ every: HOUR, ...change }))).toBe(first + HOUR);
   expect([await waiting(), await coming(1)]).toEqual([[], [first + HOUR]]);
+});
+
+test("bullmq: a new endDate does not skip the run that fell due without a Worker", async () => {
+  let behindMs = 2 * HOUR;
+  const clock = { ...systemClock, now: () => systemClock.now() - behindMs };
+  await using app = await createApp({ store: "memory:", logger: false, clock });
+  const due = systemClock.now() - HOUR;
+  await app.schedules.create(NAME, { task: "bull-mail", every: 9 * HOUR, start: new Date(due) });
+  behindMs = 0;
+  const queue = new Queue("mail", { app });
+  await queue.upsertJobScheduler("s", { every: 9 * HOUR, endDate: FUTURE });
+  expect((await queue.getWaiting()).map(timeOf)).toEqual([due]);
+  expect(await queue.getJobScheduler("s")).toMatchObject({ next: due + 9 * HOUR });
+  await queue.close();
 });
 
 test("bullmq: immediately adds a job at each upsert", async () => {
