@@ -1,6 +1,7 @@
 /** Retries jobs. BullMQ's methods cannot force a retry, so a refusal names the command that can. */
 import { type App, type EditOptions, RetryRefusedError, type TaskView } from "../index.ts";
-import { changeAll } from "./stored-queue.ts";
+import { changeAll, type StoredQueue } from "./stored-queue.ts";
+import type { FinishedStatus } from "./types.ts";
 
 const IDS_SHOWN = 20;
 
@@ -13,20 +14,32 @@ export async function retryJob(app: App, task: TaskView, edit?: EditOptions): Pr
   }
 }
 
-/** Retries all jobs that are not refused, and then throws for those that are. */
-export async function retryJobs(app: App, tasks: readonly TaskView[]): Promise<void> {
+/** Retries the jobs that have ended so until `timestamp`, and then throws for refused ones. */
+export async function retryJobs(
+  { app, lists, trimmer }: StoredQueue,
+  status: FinishedStatus,
+  timestamp: number,
+): Promise<void> {
   const refusals: RetryRefusedError[] = [];
-  await changeAll(tasks, (task) =>
-    retryJob(app, task).catch((error) => {
-      if (!(error instanceof RetryRefusedError)) throw error;
-      refusals.push(error);
-    }),
-  );
+  let [tried, refused] = [0, 0];
+  const note = (error: unknown) => {
+    if (!(error instanceof RetryRefusedError)) throw error;
+    refused += 1;
+    if (refusals.length <= IDS_SHOWN) refusals.push(error);
+  };
+  await trimmer.flush();
+  lists.forget();
+  for await (const tasks of lists.batches(status)) {
+    const due = tasks.filter(({ finishedAt }) => Number(finishedAt) <= timestamp);
+    tried += due.length;
+    await changeAll(due, (task) => retryJob(app, task).catch(note));
+    if (due.length === 0 && tasks.length > 0) break;
+  }
+  lists.forget();
   const [first, ...others] = refusals;
   if (!first) return;
-  const ids = others.slice(0, IDS_SHOWN).map(({ id }) => id);
-  const also = ids.length > 0 ? `\nAlso check: ${ids.join(", ")}` : "";
-  const skipped = `retryJobs has skipped ${refusals.length} of ${tasks.length} jobs.`;
+  const also = others.length > 0 ? `\nAlso check: ${others.map(({ id }) => id).join(", ")}` : "";
+  const skipped = `retryJobs has skipped ${refused} of ${tried} jobs.`;
   first.message = `${skipped} ${first.message}${also}`;
   throw first;
 }

@@ -1,20 +1,20 @@
 /**
  * Removes the ended jobs beyond a `count`, and those beyond a Worker's `age`. etask's own cap would
- * count successes and failures together. A pass lists all that are kept, so passes are spaced out,
- * and whoever reads ended jobs in this process runs the pending one first.
+ * count successes and failures together. A pass lists the ids of all that are kept, so passes are
+ * spaced out. It reads only the jobs that it removes, a few at a time.
  */
 import { systemClock } from "../base/time/clock.ts";
-import type { CancelTimer, TaskView } from "../index.ts";
+import { type CancelTimer, isEtaskError, type TaskView } from "../index.ts";
+import type { JobLists } from "./job-lists.ts";
 import type { FinishedStatus, KeepJobs } from "./types.ts";
 
 const PAUSE_MS_MIN = 1_000;
-/** The pause after a pass is this many times as long as its listing took. */
-const PAUSE_FACTOR = 10;
+/** After these errors, a request is tried again. */
+const OUTAGE_CODES: readonly string[] = ["STORE_UNAVAILABLE", "STORE_BUSY"];
 
 /** What a trimmer needs of its queue. */
 export interface Trimmed {
-  /** The jobs that have ended so, the newest first. */
-  ended(status: FinishedStatus): Promise<TaskView[]>;
+  readonly lists: JobLists;
   removeAll(tasks: readonly TaskView[]): Promise<unknown>;
 }
 
@@ -33,7 +33,7 @@ export class JobTrimmer {
   readonly #pending = new Map<string, TrimRequest>();
   #passes: Promise<void> = Promise.resolve();
   #timer: CancelTimer | undefined;
-  #pauseMs = PAUSE_MS_MIN;
+  #onError: (error: unknown) => void = () => {};
 
   constructor(queue: Trimmed) {
     this.#queue = queue;
@@ -44,7 +44,8 @@ export class JobTrimmer {
     const key = `${request.status} ${request.keep.count} ${request.keep.age}`;
     this.#pending.delete(key);
     this.#pending.set(key, request);
-    this.#timer ??= systemClock.after(this.#pauseMs, () => this.flush().catch(onError));
+    this.#onError = onError;
+    this.#passAfter(Math.max(PAUSE_MS_MIN, this.#queue.lists.pauseMs));
   }
 
   /** Resolves when all requests so far have been carried out. */
@@ -54,27 +55,66 @@ export class JobTrimmer {
     return pass;
   }
 
+  /** Like {@link flush}, unless the queue is large. For calls that may come many times a second. */
+  async flushIfSmall(): Promise<void> {
+    if (this.#queue.lists.pauseMs === 0) await this.flush();
+  }
+
+  #passAfter(ms: number): void {
+    this.#timer ??= systemClock.after(ms, () => this.flush().catch(this.#onError));
+  }
+
   async #pass(): Promise<void> {
     this.#timer?.();
     this.#timer = undefined;
-    const requests = [...this.#pending.values()];
-    this.#pending.clear();
-    for (const request of requests) {
-      const began = systemClock.monotonic();
-      const tasks = await this.#queue.ended(request.status);
-      this.#pauseMs = Math.max(PAUSE_MS_MIN, (systemClock.monotonic() - began) * PAUSE_FACTOR);
-      await this.#queue.removeAll(surplusOf(tasks, request));
+    for (const [key, request] of [...this.#pending]) {
+      try {
+        await this.#trim(request);
+      } catch (error) {
+        const code = isEtaskError(error) ? error.code : "";
+        if (code === "STORE_CLOSED") return this.#pending.clear();
+        if (!OUTAGE_CODES.includes(code)) this.#finish(key, request);
+        this.#passAfter(PAUSE_MS_MIN);
+        throw error;
+      }
+      this.#finish(key, request);
     }
   }
-}
 
-/** The tasks that a request removes. Those that have ended after its job do not count. */
-function surplusOf(newestFirst: TaskView[], { keep, taskId, endedAt }: TrimRequest): TaskView[] {
-  const { count = Infinity, age = Infinity } = keep;
-  const candidates = newestFirst.filter(({ finishedAt }) => Number(finishedAt) <= endedAt);
-  const own = candidates.findIndex(({ id }) => id === taskId);
-  const oldest = endedAt - age * 1_000;
-  return candidates
-    .slice(Math.max(0, own))
-    .filter(({ finishedAt }, index) => index >= count || Number(finishedAt) < oldest);
+  /** Drops a request, unless a later one has replaced it. */
+  #finish(key: string, request: TrimRequest): void {
+    if (this.#pending.get(key) === request) this.#pending.delete(key);
+  }
+
+  async #trim(request: TrimRequest): Promise<void> {
+    const { lists } = this.#queue;
+    const { status, keep, endedAt } = request;
+    const { count = Infinity, age = Infinity } = keep;
+    const ids = await this.#endedUntil(request);
+    const surplus = ids.splice(0, Math.max(0, ids.length - Math.ceil(count)));
+    for await (const tasks of lists.read(status, [surplus])) {
+      // A job may have been retried, and have ended again, since it was listed.
+      await this.#queue.removeAll(tasks.filter((task) => Number(task.finishedAt) <= endedAt));
+    }
+    if (age === Infinity) return;
+    for await (const tasks of lists.read(status, [ids])) {
+      const old = tasks.filter((task) => Number(task.finishedAt) < endedAt - age * 1_000);
+      await this.#queue.removeAll(old);
+      if (old.length < tasks.length) return;
+    }
+  }
+
+  /** The ids of the request's job and of those that have ended before it, the oldest first. */
+  async #endedUntil({ status, taskId, endedAt }: TrimRequest): Promise<string[]> {
+    const { lists } = this.#queue;
+    const ids = await lists.ids(status);
+    const own = ids.lastIndexOf(taskId);
+    // The job itself may be gone, or have ended again. Then the times of the others decide.
+    const newestFirst = own < 0 ? ids.toReversed() : ids.slice(0, own + 1).reverse();
+    for await (const tasks of lists.read(status, [newestFirst])) {
+      const last = tasks.find(({ finishedAt }) => Number(finishedAt) <= endedAt);
+      if (last) return ids.slice(0, ids.lastIndexOf(last.id) + 1);
+    }
+    return [];
+  }
 }

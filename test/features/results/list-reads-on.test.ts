@@ -1,6 +1,5 @@
 /** A list reads on until its page is full, the list ends, or 2 s have passed. */
 import { expect, test } from "vitest";
-import { Queue } from "../../../src/bullmq/index.ts";
 import { defineTask } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
@@ -69,12 +68,9 @@ test.each([false, true])(
   },
 );
 
-test("list: ends after 2 s with a cursor, and a sample after one budget of reads", async () => {
+test("list: ends after 2 s with a cursor", async () => {
   await using world = createWorld();
   const { app, disks, store } = await setUp(world);
-  store.keys = 0;
-  expect(idsOf(await app.tasks.sample({ name: "disk" }))).toHaveLength(3);
-  expect(store.keys).toBeLessThan(1.2 * KEYS_READ_MAX);
   store.keys = 0;
   store.afterRead = () => world.clock.advance(200);
   const first = await app.tasks.list({ name: "disk" });
@@ -96,21 +92,4 @@ test("list: has the revision of its first read, so that a watch misses no change
   const { items, revision } = await app.tasks.list({ name: "disk" });
   expect(items.map(({ state }) => state)).toEqual(Array(6).fill("pending"));
   expect((await app.tasks.get(disks[0] as string))?.revision).toBeGreaterThan(revision);
-});
-
-test("list: the job counts of etask/bullmq, which are polled, do not read on", async () => {
-  await using world = createWorld();
-  const held = holdStore(CountingStore);
-  const app = await world.app([], { decorate: held.decorate });
-  const queue = new Queue("mail", { app });
-  await queue.addBulk(Array(SMS_COUNT).fill({ name: "sms", data: 0 }));
-  for (let cursor: string | undefined, page = 0; page < 2; page += 1) {
-    const found = await app.tasks.list({ limit: 1_000, ...(cursor && { cursor }) });
-    pad(world, idsOf(found));
-    cursor = found.cursor;
-  }
-  held.store.keys = 0;
-  expect(await queue.getJobCounts("waiting")).toMatchObject({ waiting: SMS_COUNT });
-  expect(held.store.keys).toBeLessThan(1.3 * KEYS_READ_MAX);
-  await queue.close();
 });

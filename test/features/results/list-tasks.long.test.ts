@@ -5,6 +5,7 @@ import { put } from "../../../src/store/part.ts";
 import type { DelayOptions } from "../../../src/task/define/enqueue-options.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import type { ListOptions } from "../../../src/task/query/filter.ts";
+import { pagingOf, queryTasks, selectionOf } from "../../../src/task/query/query.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
@@ -87,7 +88,9 @@ test("list: with latest a read that used its share without a find says how to go
     await makeLarge(world, ids);
   }
   await world.clock.advance(1_000);
-  const { items, cursor = "" } = await app.tasks.sample({ latest: true, queue: "rare" });
+  const { store, clock } = world;
+  const query = { store, clock, ...selectionOf({ queue: "rare" }, clock.now()), ...pagingOf({}) };
+  const { items, cursor = "" } = await queryTasks({ ...query, order: "latest" });
   expect(items).toEqual([]);
   expect(idsIn(await pagesOf(app, { queue: "rare", cursor }))).toEqual([first.id]);
   expect(cursor).not.toBe("");

@@ -72,7 +72,7 @@ function methodsText(noun: string, app: App): string[] {
   if (typeof group !== "object" || noun === "store") return [];
   const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
   const source = textOf("src/app/tasks-and-workers.ts");
-  const isInternal = (name: string) => new RegExp(`@internal.*\\n +async ${name}\\(`).test(source);
+  const isInternal = (name: string) => new RegExp(`@internal.*\\n +${name}\\(`).test(source);
   const names = own.filter((name) => name !== "constructor" && !isInternal(name));
   return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
 }

@@ -1,0 +1,112 @@
+/** Counts and lists the jobs of a queue. Keys say which they are, so only those are read. */
+import type { App, TaskView } from "../index.ts";
+import { invalid } from "./refusals.ts";
+import { GETS_LIMIT, isRemoved, STATES_OF_TYPE, stateOf } from "./stored-job.ts";
+import type { JobType } from "./types.ts";
+
+type Sets = ReturnType<App["tasks"]["sets"]>;
+type SetName = Parameters<Sets["count"]>[0];
+type Slice = Parameters<Sets["ids"]>[1];
+
+/** A job without a priority has etask's highest. The other types have no jobs. */
+const SET_OF_TYPE: Readonly<Partial<Record<JobType, SetName>>> = {
+  active: "running",
+  completed: "succeeded",
+  delayed: "scheduled",
+  failed: "unsuccessful",
+  prioritized: "pendingLower",
+  waiting: "pending",
+  wait: "pending",
+};
+
+/** The longest snooze in which a job gets the queue's limit. It counts as waiting meanwhile. */
+const GETS_LIMIT_MS = 10_000;
+/** A batch of jobs has at most this many, and fewer if their data is large. */
+const BATCH_SIZE_MAX = 64;
+const BATCH_CHARACTERS = 2_000_000;
+
+/** The jobs of one queue by type: the oldest first, or the one that runs next. */
+export class JobLists {
+  readonly #app: App;
+  readonly #key: string;
+  readonly #prefix: string;
+  readonly #sets: Sets;
+
+  constructor(app: App, key: string, prefix: string) {
+    const pendingDuring = { reason: GETS_LIMIT, ms: GETS_LIMIT_MS };
+    this.#app = app;
+    this.#key = key;
+    this.#prefix = prefix;
+    this.#sets = app.tasks.sets({ queue: key, prefix, pendingDuring });
+  }
+
+  /** How long to pause between lists of ended jobs; 0 while the queue is small. */
+  get pauseMs(): number {
+    return this.#sets.pauseMs;
+  }
+
+  async count(type: JobType): Promise<number> {
+    const set = setOf(type);
+    return set ? this.#sets.count(set) : 0;
+  }
+
+  /** Whether a job is waiting or prioritized. */
+  hasWaiting(): Promise<boolean> {
+    return this.#sets.hasPending();
+  }
+
+  /** The ids of the jobs' tasks. */
+  async ids(type: JobType, slice?: Slice): Promise<string[]> {
+    const set = setOf(type);
+    const all: string[] = [];
+    if (set) for await (const ids of this.#sets.ids(set, slice)) all.push(...ids);
+    return all;
+  }
+
+  /** The jobs' tasks, a few at a time. Jobs that get the type after the call are left out. */
+  async *batches(type: JobType, slice?: Slice): AsyncGenerator<TaskView[], void> {
+    const set = setOf(type);
+    if (set) yield* this.read(type, this.#sets.ids(set, slice));
+  }
+
+  /** Reads these tasks a few at a time, and yields those whose jobs still have the type. */
+  async *read(
+    type: JobType,
+    pages: AsyncIterable<readonly string[]> | Iterable<readonly string[]>,
+  ): AsyncGenerator<TaskView[], void> {
+    // The size is unknown at first, and the caller may want only the first job.
+    let size = 1;
+    for await (const ids of pages) {
+      for (let start = 0; start < ids.length; ) {
+        const some = ids.slice(start, start + size);
+        const found = await Promise.all(some.map((id) => this.#app.tasks.get(id)));
+        const tasks = found.filter((task) => task !== undefined);
+        start += some.length;
+        size = Math.min(size * 4, BATCH_SIZE_MAX, batchSizeLike(tasks));
+        yield tasks.filter((task) => this.#isJobOf(type, task));
+      }
+    }
+  }
+
+  /** Makes the next counts current, after this process has changed ended jobs. */
+  forget(): void {
+    this.#sets.forget();
+  }
+
+  #isJobOf(type: JobType, task: TaskView): boolean {
+    if (task.name !== this.#key || !task.id.startsWith(this.#prefix) || task.parent) return false;
+    if (isRemoved(task)) return false;
+    // The index decides between `waiting` and `prioritized`, as it does for the counts.
+    return STATES_OF_TYPE[stateOf(task)][0] === STATES_OF_TYPE[type][0];
+  }
+}
+
+function setOf(type: JobType): SetName | undefined {
+  if (Object.hasOwn(STATES_OF_TYPE, type)) return SET_OF_TYPE[type];
+  throw invalid("The type of jobs", `one of ${Object.keys(STATES_OF_TYPE).join(", ")}`, type);
+}
+
+/** How many tasks fit into a batch, judging by the first of these. */
+function batchSizeLike([task]: readonly TaskView[]): number {
+  return Math.ceil(BATCH_CHARACTERS / JSON.stringify([task?.input, task?.result]).length);
+}

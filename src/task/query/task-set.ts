@@ -1,0 +1,38 @@
+/** What the parts of `queue-sets.ts` have in common. */
+import type { KeySource } from "./key-scans.ts";
+
+/** A queue that has only tasks whose ids begin with `prefix`, and all of those. */
+export interface QueueScope extends KeySource {
+  readonly queue: string;
+  readonly prefix: string;
+}
+
+/** A task of a set: its id, or a read that finds it, unless the task has left the set. */
+export type Member = string | (() => Promise<string | undefined>);
+
+/** Some tasks of a queue, in an order. A task that changes during a call may be missed. */
+export interface TaskSet {
+  count(): Promise<number>;
+  /** The first `count` members, or fewer if there are no more. With `reverse`, from the last. */
+  first(count: number, reverse: boolean): Promise<Member[]>;
+}
+
+/** Whether the id is that of a top-level task of the scope. A step adds a slash to its parent's. */
+export function isInScope({ prefix }: QueueScope, id: string | undefined): id is string {
+  return id?.startsWith(prefix) === true && !id.includes("/", prefix.length);
+}
+
+/** Sorts `items` in place, and returns the first `count`; with `reverse`, from the last. */
+export function firstSorted<Item>(
+  items: Item[],
+  compare: (one: Item, other: Item) => number,
+  count: number,
+  reverse: boolean,
+): Item[] {
+  return items.sort(reverse ? (one, other) => compare(other, one) : compare).slice(0, count);
+}
+
+/** Orders texts as a store orders keys. */
+export function byText(one: string, other: string): number {
+  return Number(one > other) - Number(one < other);
+}

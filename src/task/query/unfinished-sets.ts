@@ -1,0 +1,158 @@
+/** The pending, scheduled and running tasks of a queue, from the keys of their indexes. */
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { INSTANT_MS_MAX } from "../../base/time/date.ts";
+import { countIn, type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
+import type { Entry } from "../../store/store.ts";
+import { dueRange, idOfDueKey, taskKey } from "../keys/keyspace.ts";
+import { PRIORITY_MAX } from "../keys/names.ts";
+import {
+  priorityTextIn,
+  priorityTextOf,
+  readyOrder,
+  readyRange,
+  SEQUENCE_LENGTH,
+  sequenceFloor,
+  sequenceTime,
+} from "../keys/ready-keys.ts";
+import { listRunning } from "../read/running-view.ts";
+import { readOr } from "../read/task-reader.ts";
+import { decodeDue, decodeReady, decodeState } from "../records/decode.ts";
+import { firstKeys, keyPages, lastKeys, prefixesIn, type TimedRange } from "./key-scans.ts";
+import { byTime } from "./listing.ts";
+import { byText, firstSorted, isInScope, type QueueScope, type TaskSet } from "./task-set.ts";
+
+/** Most due keys, of all queues, among which a {@link ShortSnooze} is looked for. */
+const DUE_SOON_MAX = 1_000;
+
+/** A snooze during which a task counts as pending. It lasts at most `ms`. */
+export interface ShortSnooze {
+  readonly reason: string;
+  readonly ms: number;
+}
+
+/** The tasks of the highest priority, or all others. */
+export type Priorities = "highest" | "lower";
+
+interface Snoozed {
+  readonly id: string;
+  readonly priority: number;
+}
+
+/** The pending tasks of these priorities, by priority and then by age. */
+export function pendingSet(scope: QueueScope, wanted: Priorities, snooze: ShortSnooze): TaskSet {
+  const { store, queue } = scope;
+  const snoozed = async () =>
+    (await snoozedTasks(scope, snooze)).filter(
+      ({ priority }) => (priority === PRIORITY_MAX) === (wanted === "highest"),
+    );
+  const idAt = (key: string) => async () => {
+    const entry = await store.get(key);
+    return entry && readOr(entry, decodeReady)?.id;
+  };
+  return {
+    async count() {
+      const counts = await mapConcurrent(await lanesOf(scope, wanted), (lane) =>
+        countIn(store, lane),
+      );
+      return counts.reduce((sum, count) => sum + count, (await snoozed()).length);
+    },
+    async first(count, reverse) {
+      const read = reverse ? lastOfLane : firstKeys;
+      const lanes = await lanesOf(scope, wanted);
+      const ready = (await mapConcurrent(lanes, (lane) => read(scope, lane, count))).flat();
+      const all = [
+        ...ready.map(({ key }) => ({ order: readyOrder(key), member: idAt(key) })),
+        // A worker has just taken these, so they are the oldest of their priority.
+        ...(await snoozed()).map(({ id, priority }) => {
+          return { order: priorityTextOf({ queue, priority, sequence: "" }), member: id };
+        }),
+      ];
+      const first = firstSorted(all, (a, b) => byText(a.order, b.order), count, reverse);
+      return first.map(({ member }) => member);
+    },
+  };
+}
+
+/** The keys of these priorities in each shard or subqueue that has tasks, a *lane*. */
+async function lanesOf({ store, queue }: QueueScope, wanted: Priorities): Promise<KeyRange[]> {
+  const highest = priorityTextOf({ queue, priority: PRIORITY_MAX, sequence: "" });
+  return (await prefixesIn(store, readyRange(queue), laneOf)).map((lane) => {
+    const range = prefixRange(lane + highest);
+    return wanted === "highest" ? range : { start: range.end, end: prefixEnd(lane) };
+  });
+}
+
+function laneOf(key: string): string {
+  return key.slice(0, -readyOrder(key).length);
+}
+
+/** At least the last `count` keys of a lane, in which only each priority is sorted by time. */
+async function lastOfLane(scope: QueueScope, lane: KeyRange, count: number): Promise<Entry[]> {
+  const priorityOf = (key: string) => laneOf(key) + priorityTextIn(readyOrder(key));
+  let found: Entry[] = [];
+  for (const prefix of (await prefixesIn(scope.store, lane, priorityOf)).reverse()) {
+    const range: TimedRange = {
+      ...prefixRange(prefix),
+      floorAt: (ms) => prefix + sequenceFloor(ms),
+      timeOf: (key) => sequenceTime(key.slice(-SEQUENCE_LENGTH)),
+    };
+    found = found.concat(await lastKeys(scope, range, count - found.length));
+    if (found.length >= count) break;
+  }
+  return found;
+}
+
+async function snoozedTasks(scope: QueueScope, { reason, ms }: ShortSnooze): Promise<Snoozed[]> {
+  const { store, clock } = scope;
+  const soon = await firstKeys(scope, dueRange(clock.now() + ms), DUE_SOON_MAX);
+  const found = await mapConcurrent(soon, async ({ key }) => {
+    const id = idOfDueKey(key);
+    if (!isInScope(scope, id)) return [];
+    const state = await store.get(taskKey(id, "state"));
+    if (!state || readOr(state, decodeState)?.waitsFor !== reason) return [];
+    const due = await store.get(key);
+    const priority = due && readOr(due, decodeDue)?.priority;
+    return priority === undefined ? [] : [{ id, priority }];
+  });
+  return found.flat();
+}
+
+/** The scheduled tasks by their due times. Their index has the keys of all queues. */
+export function scheduledSet(scope: QueueScope, snooze: ShortSnooze): TaskSet {
+  async function* pages() {
+    const pending = new Set((await snoozedTasks(scope, snooze)).map(({ id }) => id));
+    for await (const entries of keyPages(scope, dueRange(INSTANT_MS_MAX))) {
+      const ids = entries.map(({ key }) => idOfDueKey(key));
+      yield ids.filter((id): id is string => isInScope(scope, id) && !pending.has(id));
+    }
+  }
+  return {
+    async count() {
+      let count = 0;
+      for await (const ids of pages()) count += ids.length;
+      return count;
+    },
+    async first(count, reverse) {
+      const found: string[] = [];
+      for await (const ids of pages()) {
+        if (found.push(...ids) < count) continue;
+        if (!reverse) return found.slice(0, count);
+        found.splice(0, found.length - count);
+      }
+      return reverse ? found.reverse() : found;
+    },
+  };
+}
+
+/** The running tasks, by the time at which they were taken. */
+export function runningSet(scope: QueueScope): TaskSet {
+  const all = async () => {
+    const { tasks } = await listRunning(scope.store, { queue: scope.queue, looks: Infinity });
+    return tasks.map(({ id, takenAt }) => ({ id, ms: Number(takenAt ?? 0) }));
+  };
+  return {
+    count: async () => (await all()).length,
+    first: async (count, reverse) =>
+      firstSorted(await all(), byTime, count, reverse).map(({ id }) => id),
+  };
+}
