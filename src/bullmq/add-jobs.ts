@@ -113,7 +113,7 @@ async function joined(queue: StoredQueue, job: NewJob, handle: TaskHandle): Prom
 async function freeId(queue: StoredQueue, taskId: string): Promise<boolean> {
   let task = await queue.app.tasks.get(taskId);
   if (task?.finishedAt && !isRemoved(task)) {
-    await queue.trimmer.flush();
+    await queue.trimmer.flushIfSmall();
     task = await queue.app.tasks.get(taskId);
   }
   if (task && !isRemoved(task)) return false;

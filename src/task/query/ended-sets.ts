@@ -2,7 +2,7 @@
  * The ended tasks of a queue, in the order of their ends.
  *
  * Both sets need a scan (`end-scans.ts`), and counts are polled. So in a large queue, the number of
- * successes and the cancelled and expired tasks are reused, for about ten times as long as their
+ * successes and the cancelled and expired tasks are reused, for several times as long as their
  * scan takes. The list of successes and the dead letters are always read anew.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
