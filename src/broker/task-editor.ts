@@ -29,6 +29,7 @@ import type {
   SignalArguments,
   TaskControl,
 } from "../task/define/control.ts";
+import type { AttemptHold } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { TaskNotFoundError, TaskRunningError } from "../task/failure.ts";
 import { requireId } from "../task/keys/names.ts";
@@ -46,6 +47,7 @@ import { holdingPermits } from "./limits/held-permits.ts";
 import { cancelTask, resolveCancel } from "./moves/cancel.ts";
 import { isOtherInput } from "./moves/change-spec.ts";
 import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from "./moves/edit.ts";
+import { editRunning } from "./moves/edit-running.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
 import { releaseSuccessorOfRemoved } from "./moves/release-successor.ts";
 import { keyOfSent, type SentSignal, sendSignal, signalOf } from "./moves/signal.ts";
@@ -114,6 +116,11 @@ export class TaskEditor implements TaskControl {
 
   async edit(id: string, input: unknown): Promise<Revision> {
     return this.#editWaiting(id, { input: { value: input } });
+  }
+
+  /** See `moves/edit-running.ts`. */
+  editRunning(hold: AttemptHold, change: (input: unknown) => unknown): Promise<void> {
+    return editRunning(this.#store, hold, change, this.#payloadBytesMax);
   }
 
   /** Cancels a task. With `isMeant`, the task is cancelled only if it passes that test. */

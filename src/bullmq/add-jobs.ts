@@ -14,9 +14,11 @@ export interface NewJob {
 
 /** Checks a job, and copies its data as it is now. */
 export function newJob(name: string, data: unknown, given: JobsOptions): NewJob {
-  checkJobOptions(given);
-  const { tx } = given;
-  const opts = tx === undefined ? given : { ...given, tx: undefined };
+  const { tx, debounce } = given;
+  // `debounce` is BullMQ 5's earlier name for `deduplication`.
+  const named = debounce && !given.deduplication ? { ...given, deduplication: debounce } : given;
+  checkJobOptions(named);
+  const opts = tx === undefined ? named : { ...named, tx: undefined };
   if (opts.sizeLimit && Buffer.byteLength(JSON.stringify(data) ?? "") > opts.sizeLimit) {
     throw new Error(`The size of job ${name} exceeds the limit ${opts.sizeLimit} bytes`);
   }

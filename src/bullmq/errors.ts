@@ -1,5 +1,16 @@
 /** The errors by which a processor steers its job. They are recognized as BullMQ does. */
 
+/** The default message of that error. */
+export const UNRECOVERABLE_ERROR = "bullmq:unrecoverable";
+/** The default message of that error. */
+export const DELAYED_ERROR = "bullmq:movedToDelayed";
+/** The default message of that error. */
+export const WAITING_ERROR = "bullmq:movedToWait";
+/** The default message of that error. */
+export const WAITING_CHILDREN_ERROR = "bullmq:movedToWaitingChildren";
+/** The default message of that error. */
+export const RATE_LIMIT_ERROR = "bullmq:rateLimitExceeded";
+
 /** A subclass is shown under its own name, as in BullMQ. A bundler may rename our classes. */
 function nameOf(created: { readonly name: string }, own: unknown, name: string): string {
   return created === own ? name : created.name;
@@ -7,7 +18,7 @@ function nameOf(created: { readonly name: string }, own: unknown, name: string):
 
 /** Fails the job without a further attempt. */
 export class UnrecoverableError extends Error {
-  constructor(message = "bullmq:unrecoverable") {
+  constructor(message: string = UNRECOVERABLE_ERROR) {
     super(message);
     this.name = nameOf(new.target, UnrecoverableError, "UnrecoverableError");
   }
@@ -15,7 +26,7 @@ export class UnrecoverableError extends Error {
 
 /** Ends the processor after `job.moveToDelayed`, without using an attempt. */
 export class DelayedError extends Error {
-  constructor(message = "bullmq:movedToDelayed") {
+  constructor(message: string = DELAYED_ERROR) {
     super(message);
     this.name = nameOf(new.target, DelayedError, "DelayedError");
   }
@@ -23,17 +34,23 @@ export class DelayedError extends Error {
 
 /** Ends the processor after `job.moveToWait`, without using an attempt. */
 export class WaitingError extends Error {
-  constructor(message = "bullmq:movedToWait") {
+  constructor(message: string = WAITING_ERROR) {
     super(message);
     this.name = nameOf(new.target, WaitingError, "WaitingError");
   }
 }
 
-const RATE_LIMITED = "bullmq:rateLimitExceeded";
+/** Belongs to flows, which are not supported. A job that throws it stalls. */
+export class WaitingChildrenError extends Error {
+  constructor(message: string = WAITING_CHILDREN_ERROR) {
+    super(message);
+    this.name = nameOf(new.target, WaitingChildrenError, "WaitingChildrenError");
+  }
+}
 
 /** Returns the job to its queue after `queue.rateLimit`, unless it has a message of its own. */
 export class RateLimitError extends Error {
-  constructor(message: string = RATE_LIMITED) {
+  constructor(message: string = RATE_LIMIT_ERROR) {
     super(message);
     this.name = nameOf(new.target, RateLimitError, "RateLimitError");
   }
@@ -41,7 +58,7 @@ export class RateLimitError extends Error {
 
 /** Only the message counts, because many libraries have a class `RateLimitError`. */
 export function isRateLimit(error: Error): boolean {
-  return error.message === RATE_LIMITED;
+  return error.message === RATE_LIMIT_ERROR;
 }
 
 /** Whether an error rules out a further attempt. */
@@ -51,8 +68,8 @@ export function isUnrecoverable(error: Error): boolean {
 
 /** Whether an error says that the processor has moved its job. */
 export function claimsMove(error: Error): boolean {
-  const isNamedSo = ["DelayedError", "WaitingError", "WaitingChildrenError"].includes(error.name);
-  return isNamedSo || error instanceof DelayedError || error instanceof WaitingError;
+  const kinds = Object.entries({ DelayedError, WaitingError, WaitingChildrenError });
+  return kinds.some(([name, kind]) => error.name === name || error instanceof kind);
 }
 
 /** Makes an `Error` of whatever was thrown. */

@@ -10,15 +10,8 @@
  * ```
  */
 
-export { useApp } from "./apps.ts";
-export { DelayedError, RateLimitError, UnrecoverableError, WaitingError } from "./errors.ts";
-export { Job } from "./job.ts";
-export { type MoveOptions, type MoveReport, moveJobs } from "./move/move-jobs.ts";
-export type { Processor } from "./processing.ts";
-export { type DataOf, Queue, type QueueListener } from "./queue.ts";
-export { QueueBase, type TypedEmitter } from "./queue-base.ts";
-export { QueueEvents, type QueueEventsListener } from "./queue-events.ts";
-export { QueueGetters } from "./queue-getters.ts";
-export { FlowProducer } from "./refusals.ts";
-export * from "./types.ts";
-export { Worker, type WorkerListener } from "./worker.ts";
+import * as all from "./exports.ts";
+
+export * from "./exports.ts";
+// biome-ignore lint/style/noDefaultExport: BullMQ is CommonJS, so all of it is also its default
+export default all;

@@ -5,8 +5,16 @@ import { StoreClosedError } from "../index.ts";
 import { type AppInUse, acquireApp } from "./apps.ts";
 import { claimConnection } from "./connections.ts";
 import { asError } from "./errors.ts";
+import { refuseMembers } from "./missing.ts";
 import { storedQueueName } from "./names.ts";
-import { invalid, refuseUnknown, unsupported } from "./refusals.ts";
+import {
+  checkNames,
+  invalid,
+  namesIn,
+  type OptionNames,
+  refuseUnknown,
+  unsupported,
+} from "./refusals.ts";
 import { openQueue, type StoredQueue } from "./stored-queue.ts";
 import type { QueueBaseOptions, Untyped } from "./types.ts";
 
@@ -25,8 +33,17 @@ interface EmitterClass {
 
 const Emitter = EventEmitter as EmitterClass;
 
-const OPTIONS =
-  "app connection prefix blockingConnection sharedConnection skipVersionCheck skipWaitingForReady";
+/** @internal The options of a subclass, given those that it has beyond the common ones. */
+export function optionsOfClass(owner: string, known: string, refused: string): OptionNames {
+  const common =
+    "app connection prefix blockingConnection sharedConnection skipVersionCheck skipWaitingForReady";
+  return { owner, known: namesIn(`${known} ${common}`), refused: namesIn(refused) };
+}
+
+/** @internal A Queue may share the `settings` of its Worker. */
+export function checkSettings(settings: object | undefined): void {
+  refuseUnknown("settings", settings ?? {}, "backoffStrategy");
+}
 
 /** The base class of Queue, Worker and QueueEvents. */
 export class QueueBase<
@@ -46,19 +63,18 @@ export class QueueBase<
   #opened: Promise<StoredQueue> | undefined;
   #isClosed = false;
 
-  /** @internal `known` has the subclass's own options. */
-  constructor(name: string, opts: Options, known: string, backendFactory: unknown) {
+  /** @internal */
+  constructor(name: string, opts: Options, names: OptionNames, backendFactory: unknown) {
     super();
     if (typeof name !== "string" || !name) throw invalid("The queue's name", "a text", name);
     if (backendFactory !== undefined) throw unsupported("backendFactory");
-    refuseUnknown(new.target.name, opts, `${known} ${OPTIONS}`);
+    checkNames(opts, names);
     const prefix = opts.prefix ?? "bull";
     this.name = name;
     this.opts = { ...opts, prefix };
     this.qualifiedName = `${prefix}:${name}`;
     this.#key = storedQueueName(prefix, name);
     this.#releaseConnection = claimConnection(name, this.#key, opts);
-    Object.defineProperty(this, "client", { get: () => Promise.reject(unsupported("client")) });
   }
 
   /** A listener's error becomes an `error` event, and a warning if nobody listens. */
@@ -132,3 +148,10 @@ export class QueueBase<
     }
   }
 }
+
+refuseMembers(QueueBase.prototype, "queue", {
+  calls: "trace",
+  syncCalls: "toKey getBackend",
+  promises: "client",
+  values: "keys scripts backend redisVersion databaseType",
+});

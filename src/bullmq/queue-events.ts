@@ -2,7 +2,7 @@
 import { HistoryLostError, type TaskChange, type TaskState, type TaskView } from "../index.ts";
 import { persist } from "./background.ts";
 import { QueueDrain } from "./drained.ts";
-import { QueueBase } from "./queue-base.ts";
+import { optionsOfClass, QueueBase } from "./queue-base.ts";
 import { unsupported, warn } from "./refusals.ts";
 import {
   attemptsMadeOf,
@@ -42,7 +42,8 @@ interface Seen {
   readonly isSilent: boolean;
 }
 
-const NEVER_EMITTED = ["cleaned", "deduplicated", "duplicated", "paused", "resumed"];
+const OPTIONS = optionsOfClass("QueueEvents", "autorun blockingTimeout", "lastEventId");
+const NEVER_EMITTED = ["cleaned", "debounced", "deduplicated", "duplicated", "paused", "resumed"];
 const SEEN_MAX = 10_000;
 
 /** Emits the events of all jobs of a queue, from the moment at which it is ready. */
@@ -57,7 +58,9 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
   #after = 0;
 
   constructor(name: string, opts: QueueEventsOptions = {}, backendFactory?: undefined) {
-    super(name, opts, "autorun blockingTimeout", backendFactory);
+    // `$` is BullMQ's default: the events from now on.
+    const given = Object(opts).lastEventId === "$" ? { ...opts, lastEventId: undefined } : opts;
+    super(name, given, OPTIONS, backendFactory);
     this.on("newListener", (event) => {
       if (!NEVER_EMITTED.includes(event)) return;
       warn(unsupported(`the event ${event} of QueueEvents`, "Remove its listener.").message);

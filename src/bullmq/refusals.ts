@@ -9,25 +9,37 @@ const LIMITS = "Use the Worker's limiter, or define a task with the option limit
 const METRICS = "Use etask/metrics or etask/otel.";
 const MANUAL = "Return or throw from the processor, or use app.tasks.take.";
 const SANDBOXES = "Pass a function, or define a task with the option isolate.";
+const ONLY_PRO = "It is an option of BullMQ Pro. Define a task with the option limit or batch.";
+const OTHERWISE = "Remove its use.";
 
-/** By option or member. */
+/** By option, member or class. */
 const ADVICE: Readonly<Record<string, string>> = {
   ...each("FlowProducer parent failParentOnFailure continueParentOnFailure", FLOWS),
   ...each("ignoreDependencyOnFailure removeDependencyOnFailure", FLOWS),
-  ...each("moveToWaitingChildren getChildrenValues getDependencies", FLOWS),
+  ...each("moveToWaitingChildren getChildrenValues getDependencies getDependenciesCount", FLOWS),
+  ...each("getIgnoredChildrenFailures getFailedChildrenValues toFlowEntry", FLOWS),
+  ...each("removeChildDependency removeUnprocessedChildren", FLOWS),
   ...each("repeat getRepeatableJobs removeRepeatable removeRepeatableByKey", SCHEDULERS),
-  ...each("client getBackend backendFactory", REDIS),
+  ...each("jobScheduler JobScheduler Repeat repeatJobKey prevMillis repeatStrategy", SCHEDULERS),
+  ...each("client getBackend backend backendFactory keys toKey scripts redisVersion", REDIS),
+  ...each("databaseType RedisConnection QueueKeys Scripts getMeta getRanges", REDIS),
   ...each("setGlobalConcurrency setGlobalRateLimit", LIMITS),
-  ...each("telemetry getMetrics exportPrometheusMetrics", METRICS),
-  ...each("getNextJob moveToCompleted moveToFailed", MANUAL),
-  ...each("useWorkerThreads workerForkOptions workerThreadsOptions", SANDBOXES),
+  ...each("telemetry trace getMetrics exportPrometheusMetrics recordJobCountsMetric", METRICS),
+  ...each("getNextJob processJob moveToCompleted moveToFailed extendJobLocks", MANUAL),
+  ...each("asJSONSandbox", SANDBOXES),
   "a sandboxed processor": SANDBOXES,
-  ...each("debounce", "Use the option deduplication."),
+  ...each("group batch", ONLY_PRO),
+  ...each("create createBulk addJob fromJSON", "Use queue.add and queue.getJob."),
+  ...each("addJobLog updateJobProgress", "Call job.log or job.updateProgress in the processor."),
+  ...each("QueueEventsProducer", "Add a job to another queue, or use your own Redis client."),
+  ...each("QueueScheduler", "Delayed and stalled jobs need none, as since BullMQ 2. Remove it."),
+  ...each("getCountsPerPriority", "Use getWaitingCount and getPrioritizedCount."),
+  ...each("maxStartedAttempts", "Use the job's option attempts."),
   ...each("lifo", "Use the option priority."),
   ...each("lastEventId", "Use app.tasks.watch({ after })."),
   ...each("offset", "Use startDate."),
-  ...each("getDeduplicationJobId", "Use the id of the job that add returns for a duplicate."),
-  ...each("removeDeduplicationKey", "Remove the job, or add the next one with another id."),
+  ...each("getDeduplicationJobId getDebounceJobId", "Use the id that add returns for a duplicate."),
+  ...each("removeDeduplicationKey removeDebounceKey", "Remove the job, or use another id."),
 };
 
 function each(names: string, advice: string): Record<string, string> {
@@ -36,9 +48,17 @@ function each(names: string, advice: string): Record<string, string> {
 
 /** The error for a feature that is not supported. */
 export function unsupported(what: string, advice?: string): InvalidOptionsError {
-  return new InvalidOptionsError(
-    `etask/bullmq does not support ${what}. ${advice ?? ADVICE[what]}`,
-  );
+  const fix = advice ?? adviceFor(what) ?? OTHERWISE;
+  return new InvalidOptionsError(`etask/bullmq does not support ${what}. ${fix}`);
+}
+
+/** The error for a member that is not supported, such as `queue.client`. */
+export function unsupportedMember(owner: string, name: string): InvalidOptionsError {
+  return unsupported(`${owner}.${name}`, adviceFor(name));
+}
+
+function adviceFor(name: string): string | undefined {
+  return Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
 }
 
 /** The error for a value that is not allowed. */
@@ -46,14 +66,40 @@ export function invalid(field: string, rule: string, given: unknown): InvalidOpt
   return new InvalidOptionsError(`${field} must be ${rule}; got ${inspect(given, { depth: 0 })}.`);
 }
 
+/** Names that are separated by spaces. */
+export function namesIn(text: string): ReadonlySet<string> {
+  return new Set(text.split(" "));
+}
+
+function requireObject(owner: string, options: object): void {
+  if (Object(options) !== options) throw invalid(`The options of ${owner}`, "an object", options);
+}
+
 /** Refuses each option that has a value and is not among `known`, separated by spaces. */
 export function refuseUnknown(owner: string, options: object, known: string): void {
-  if (Object(options) !== options) throw invalid(`The options of ${owner}`, "an object", options);
+  requireObject(owner, options);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || ` ${known} `.includes(` ${name} `)) continue;
-    const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
     const list = `Remove it. The options are: ${known.split(" ").join(", ")}.`;
-    throw unsupported(`the option ${name} of ${owner}`, advice ?? list);
+    throw unsupported(`the option ${name} of ${owner}`, adviceFor(name) ?? list);
+  }
+}
+
+/** The options that BullMQ reads in one place: those that work here, and those that do not. */
+export interface OptionNames {
+  readonly owner: string;
+  readonly known: ReadonlySet<string>;
+  readonly refused: ReadonlySet<string>;
+}
+
+/** Refuses the options that only BullMQ honours. Warns of those that it ignores, as we do. */
+export function checkNames(options: object, { owner, known, refused }: OptionNames): void {
+  requireObject(owner, options);
+  for (const name of Object.keys(options)) {
+    const value = Object(options)[name];
+    if (known.has(name) || value === undefined) continue;
+    if (!refused.has(name)) warn(`The option ${name} of ${owner} has no effect, as in BullMQ.`);
+    else if (value) throw unsupported(`the option ${name} of ${owner}`, adviceFor(name));
   }
 }
 
@@ -64,14 +110,6 @@ export function requireAmount(field: string, given: unknown, max: number = Infin
   throw invalid(field, max === Infinity ? "a number from 0" : `a number from 0 to ${max}`, given);
 }
 
-/** Gives a class methods that refuse. Its type lacks them, so the compiler refuses them first. */
-export function refuseMethods(prototype: object, names: string): void {
-  for (const name of names.split(" ")) {
-    const value = () => Promise.reject(unsupported(name));
-    Object.defineProperty(prototype, name, { value, writable: true, configurable: true });
-  }
-}
-
 const warned = new Set<string>();
 const WARNINGS_MAX = 1_000;
 
@@ -80,11 +118,4 @@ export function warn(text: string): void {
   if (warned.has(text) || warned.size >= WARNINGS_MAX) return;
   warned.add(text);
   process.emitWarning(text, { code: "ETASK_BULLMQ" });
-}
-
-/** Exists so that imports resolve. Flows are not supported, so its constructor throws. */
-export class FlowProducer {
-  constructor(..._given: unknown[]) {
-    throw unsupported("FlowProducer");
-  }
 }

@@ -14,8 +14,23 @@ export type JobState =
   FinishedStatus | "active" | "delayed" | "prioritized" | "waiting" | "waiting-children";
 /** Selects jobs in counts and lists. */
 export type JobType = JobState | "wait" | "paused" | "repeat";
+/** The address of a Redis. It is never opened. */
+export interface RedisOptions {
+  host?: string | undefined;
+  port?: number | undefined;
+  db?: number | undefined;
+  username?: string | undefined;
+  password?: string | undefined;
+  url?: string | undefined;
+  [option: string]: Untyped;
+}
+/** The options of a Redis Cluster. It is never opened. */
+export interface ClusterOptions {
+  redisOptions?: RedisOptions | undefined;
+  [option: string]: Untyped;
+}
 /** The address of a Redis, or a client. It is never opened. */
-export type ConnectionOptions = object;
+export type ConnectionOptions = RedisOptions | ClusterOptions;
 
 /** Only for the types of `@nestjs/bullmq`. The option `telemetry` is refused; use `etask/otel`. */
 export type Telemetry = never;
@@ -79,6 +94,8 @@ export interface DefaultJobOptions {
 export interface JobsOptions extends DefaultJobOptions {
   jobId?: string | undefined;
   deduplication?: DeduplicationOptions | undefined;
+  /** BullMQ 5's earlier name for `deduplication`. */
+  debounce?: DeduplicationOptions | undefined;
   /** An open SQL transaction. The job is added if and only if it commits. Requires PostgreSQL. */
   tx?: object | undefined;
 }
@@ -141,6 +158,7 @@ export interface QueueOptions extends QueueBaseOptions {
   defaultJobOptions?: DefaultJobOptions | undefined;
   streams?: { events: { maxLen: number } } | undefined;
   skipMetasUpdate?: boolean | undefined;
+  settings?: AdvancedOptions | undefined;
 }
 
 /** At most `max` jobs start within `duration` milliseconds, in all Workers together. */
@@ -157,7 +175,17 @@ export type BackoffStrategy = (
   job?: Untyped,
 ) => number | Promise<number>;
 
-/** The options of a Worker. Those about locks, stalled jobs and metrics have no effect. */
+/** The option `settings`. */
+export interface AdvancedOptions {
+  backoffStrategy?: BackoffStrategy | undefined;
+}
+
+/** The option `metrics`, which has no effect. */
+export interface MetricsOptions {
+  maxDataPoints?: number | undefined;
+}
+
+/** The options of a Worker. Those about locks and metrics have no effect. */
 export interface WorkerOptions extends QueueBaseOptions {
   name?: string | undefined;
   autorun?: boolean | undefined;
@@ -165,8 +193,8 @@ export interface WorkerOptions extends QueueBaseOptions {
   limiter?: RateLimiterOptions | undefined;
   removeOnComplete?: KeepJobs | undefined;
   removeOnFail?: KeepJobs | undefined;
-  settings?: { backoffStrategy?: BackoffStrategy | undefined } | undefined;
-  metrics?: { maxDataPoints?: number } | undefined;
+  settings?: AdvancedOptions | undefined;
+  metrics?: MetricsOptions | undefined;
   drainDelay?: number | undefined;
   lockDuration?: number | undefined;
   lockRenewTime?: number | undefined;

@@ -16,6 +16,8 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { givenUp } from "../../store/bounded-store.ts";
+import type { Revision } from "../../store/store.ts";
+import type { SpecRecord } from "../records/records.ts";
 import type { AttemptEnding } from "../records/statistics.ts";
 import { requireTags } from "../tags.ts";
 import type { TaskContext } from "./context.ts";
@@ -62,6 +64,8 @@ export interface AttemptCall extends TaskContext {
   readonly snoozes?: number;
   /** @internal The task has run steps before this attempt, so its input cannot be edited. */
   readonly hasRunSteps?: boolean;
+  /** @internal */
+  readonly attemptHold?: AttemptHold;
   /** The schedule that created the task. */
   readonly schedule: string | undefined;
   /**
@@ -69,6 +73,15 @@ export interface AttemptCall extends TaskContext {
    * is a step of another task.
    */
   readonly trace: string | undefined;
+}
+
+/** @internal What an attempt needs to change its own task. */
+export interface AttemptHold {
+  readonly id: string;
+  /** The revision of the task's state for as long as the attempt holds it. */
+  readonly revision: Revision;
+  /** Tells the attempt its task's new spec, of which its outcome may store a copy. */
+  adopt(stored: { readonly spec: SpecRecord; readonly specBytes: number }): void;
 }
 
 /** How an attempt ended, as it was recorded. */

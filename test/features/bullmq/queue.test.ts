@@ -80,7 +80,7 @@ test("bullmq: jobs are counted, listed, changed and removed by state", async () 
   expect([await queue.getWaitingCount(), await queue.isPaused()]).toEqual([1, true]);
 });
 
-test("bullmq: a running job refuses updateData and removal, until obliterate is forced", async () => {
+test("bullmq: a running job refuses new data and removal from outside, until obliterate is forced", async () => {
   const { queue, work } = await open();
   const { pass, passed } = gate();
   const active = next(
@@ -92,7 +92,7 @@ test("bullmq: a running job refuses updateData and removal, until obliterate is 
   await queue.upsertJobScheduler("s", { every: HOUR });
   await queue.add("waits", 2);
   await queue.add("later", 3, { delay: HOUR });
-  await expect(job.updateData(2)).rejects.toThrow("job.ctx.step");
+  await expect(job.updateData(2)).rejects.toThrow("Call it in the processor");
   await expect(job.remove()).rejects.toThrow("locked");
   await expect(queue.obliterate()).rejects.toThrow("active jobs");
   await queue.obliterate({ force: true });
@@ -149,9 +149,10 @@ test("bullmq: what cannot be honoured is refused by name", async () => {
   await expect(add({ repeat: { every: 1 } })).rejects.toThrow(/repeat.*upsertJobScheduler/);
   await expect(add({ parent: {} })).rejects.toThrow(/parent.*job.ctx.run/);
   await expect(add({ lifo: true })).rejects.toThrow("lifo");
-  await expect(add({ unheardOf: 1 })).rejects.toThrow("unheardOf");
+  await expect(add({ group: { id: "a" } })).rejects.toThrow(/group.*BullMQ Pro/);
+  await expect(add({ backoff: { type: "fixed", unheardOf: 1 } })).rejects.toThrow("unheardOf");
   await expect(Object(queue).client).rejects.toThrow("no Redis");
-  expect(() => queueOf("a", Object({ unheardOf: 1 }))).toThrow("unheardOf");
+  expect(() => queueOf("a", Object({ telemetry: {} }))).toThrow("telemetry");
   expect(() => new FlowProducer()).toThrow("FlowProducer");
   expect(() => new Worker("a", "./processor.js")).toThrow(/sandboxed.*isolate/);
 });

@@ -1,0 +1,111 @@
+/** Further types that applications import from BullMQ 5 and 6, also for features that we lack. */
+import type { Job } from "./job.ts";
+import type {
+  AdvancedOptions,
+  DeduplicationOptions,
+  JobProgress,
+  JobSchedulerTemplateOptions,
+  JobsOptions,
+  QueueBaseOptions,
+  Untyped,
+} from "./types.ts";
+
+/** The options of a job. */
+export type BaseJobOptions = JobsOptions;
+/** The options of a scheduler's job. */
+export type JobSchedulerJobOptions = JobsOptions;
+/** BullMQ 5's earlier name for {@link DeduplicationOptions}. */
+export type DebounceOptions = DeduplicationOptions;
+/** The option `settings` of a Queue. */
+export type AdvancedRepeatOptions = AdvancedOptions;
+/** The options of a `QueueEventsProducer`, which is not supported. */
+export type QueueEventsProducerOptions = QueueBaseOptions;
+/** The options of a `FlowProducer`, which is not supported. */
+export type FlowProducerOptions = QueueBaseOptions;
+/** A client of Redis. It is never opened. */
+export type RedisClient = Untyped;
+/** A client of Redis. It is never opened. */
+export type IRedisClient = Untyped;
+/** The job that a backoff strategy gets. */
+export type MinimalJob<Data = Untyped, Result = Untyped, Name extends string = string> = Job<
+  Data,
+  Result,
+  Name
+>;
+/** The job of a sandboxed processor. Pass that function to the Worker instead of its file. */
+export type SandboxedJob<Data = Untyped, Result = Untyped> = Job<Data, Result>;
+
+/** The options of `queue.obliterate`. */
+export interface ObliterateOpts {
+  force?: boolean | undefined;
+  count?: number | undefined;
+}
+
+/** The options of `job.retry`. */
+export interface RetryOptions {
+  resetAttemptsMade?: boolean | undefined;
+  resetAttemptsStarted?: boolean | undefined;
+}
+
+/** The template of a listed scheduler. */
+export interface JobSchedulerTemplateJson<Data = Untyped> {
+  data?: Data;
+  opts?: JobSchedulerTemplateOptions;
+}
+
+/** What `job.asJSON` returns. */
+export interface JobJson {
+  id: string;
+  name: string;
+  data: string;
+  opts: JobsOptions;
+  progress: JobProgress;
+  attemptsMade: number;
+  attemptsStarted: number;
+  stalledCounter: number;
+  timestamp: number;
+  processedOn?: number;
+  finishedOn?: number;
+  delay?: number;
+  priority?: number;
+  failedReason: string;
+  stacktrace: string;
+  returnvalue: string;
+  parent?: ParentKeys;
+  parentKey?: string;
+  repeatJobKey?: string;
+  deduplicationId?: string;
+  processedBy?: string;
+}
+
+/** What `queue.getMetrics` returns in BullMQ. It is not supported; use `etask/metrics`. */
+export interface Metrics {
+  meta: { count: number; prevTS: number; prevCount: number };
+  data: number[];
+  count: number;
+}
+
+/** The parent of a job in a flow. No job has one. */
+export interface ParentKeys {
+  id?: string;
+  queueKey: string;
+}
+
+/** A job of a flow. Flows are not supported. */
+export interface FlowJob {
+  name: string;
+  queueName: string;
+  data?: Untyped;
+  prefix?: string;
+  opts?: JobsOptions;
+  children?: FlowChildJob[];
+}
+
+/** A child in a flow. Flows are not supported. */
+export type FlowChildJob = FlowJob;
+
+/** A job of a flow with its children. Flows are not supported. */
+export interface JobNode {
+  job: Job;
+  children?: JobNode[];
+}
