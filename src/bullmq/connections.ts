@@ -25,6 +25,11 @@ export function claimConnection(name: string, key: string, opts: QueueBaseOption
   return () => void claims.delete(claim);
 }
 
+/** Whether a connection is a client of Redis, and not the options for one. */
+export function isClient(connection: object | undefined): boolean {
+  return typeof Object(connection).duplicate === "function";
+}
+
 /** The server and database of connection options or of a client, without credentials. */
 function addressOf(connection: object): string {
   const { options = connection, startupNodes } = Object(connection);

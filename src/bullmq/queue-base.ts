@@ -116,6 +116,16 @@ export class QueueBase<
     }
   }
 
+  /** @internal Like `use`, but it holds the app only during this call, also after `close`. */
+  protected async useOnce<Result>(work: (queue: StoredQueue) => Promise<Result>): Promise<Result> {
+    const { app, release } = acquireApp(this.opts.app);
+    try {
+      return await work(await openQueue(await app, this.#key));
+    } finally {
+      await release();
+    }
+  }
+
   /** @internal Chooses the app. Throws if there is none. */
   protected acquire(): AppInUse {
     try {

@@ -98,4 +98,45 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const stage = { library, options: { app } };
     expect(await outcomesAfterKill(stage, start, () => dropSessions(app))).toEqual(OUTCOMES);
   });
+
+  test.each([1, 200_000])("data of %d characters from updateData outlasts a kill", async (size) => {
+    await using store = await open();
+    await using app = await createApp({ store: store.url, logger: false });
+    const queue = new library.Queue("mail", { app });
+    const job = await queue.add("a", "added", KEPT);
+    const text = `import { Worker } from "etask/bullmq";
+      new Worker("mail", async (job) => {
+        await job.updateData("x".repeat(${size}));
+        await new Promise(() => console.log("stored"));
+      });`;
+    await using victim = new Program(["--input-type=module", "-e", text], {
+      ETASK_STORE: store.url,
+    });
+    await victim.line(/stored/);
+    victim.signal("SIGKILL");
+    await victim.ended;
+    await dropSessions(app);
+    const heir = new library.Worker("mail", async ({ data }) => data, { app });
+    try {
+      expect(await job.waitUntilFinished()).toBe("x".repeat(size));
+    } finally {
+      await Promise.all([heir.close(), queue.close()]);
+    }
+  });
+
+  test("a closed Queue with a client adds a job, and its process then ends", async () => {
+    await using store = await open();
+    const text = `import { Queue } from "etask/bullmq";
+      const queue = new Queue("mail", { connection: { duplicate() {} } });
+      await queue.waitUntilReady();
+      const add = () => queue.add("a", 1, ${JSON.stringify(KEPT)});
+      await Promise.all([queue.close(), add()]);
+      await Promise.all([add(), add()]);
+      console.log("waiting", await queue.getWaitingCount());`;
+    await using program = new Program(["--input-type=module", "-e", text], {
+      ETASK_STORE: store.url,
+    });
+    await program.line(/waiting 3/);
+    expect(await program.ended).toBe(0);
+  });
 });

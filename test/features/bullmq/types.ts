@@ -1,10 +1,13 @@
 /** Code in the style of BullMQ's users, which only has to compile. */
 import { once } from "node:events";
-import {
+import bullmq, {
+  type ConnectionOptions,
   type Job,
   type JobsOptions,
+  type Metrics,
   Queue,
   QueueEvents,
+  type RedisOptions,
   Worker,
 } from "../../../src/bullmq/index.ts";
 
@@ -29,4 +32,12 @@ export async function generic<Data>(data: Data): Promise<[Queue, Worker]> {
   const queue = new Queue("any");
   await queue.add("any", data);
   return [queue, worker];
+}
+
+/** The names that applications on BullMQ 5 import. */
+export function ofVersion5(connection: ConnectionOptions & RedisOptions, metrics: Metrics) {
+  const queue = new bullmq.Queue<Mail, number, "send", Mail, number, "send">("mail", {
+    connection,
+  });
+  return [queue, connection.host, metrics.count];
 }

@@ -1,0 +1,97 @@
+// What applications on BullMQ 5 and 6 write beside the common calls.
+import { expect, onTestFinished, test, vi } from "vitest";
+import whole, * as bull from "../../../src/bullmq/index.ts";
+import { next, open } from "./quick.ts";
+
+function warnings(): () => unknown[] {
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.map(([text]) => text);
+}
+
+test("bullmq: options that BullMQ ignores are kept, with one warning each", async () => {
+  const warned = warnings();
+  const { queueOf, work } = await open();
+  const queue = queueOf("mail", Object({ ownOfQueue: 1, defaultJobOptions: { ownDefault: 2 } }));
+  const worker = work(async ({ opts }) => opts, Object({ ownOfWorker: 3 }));
+  const opts = Object({ ownOfJob: { deep: 4 } });
+  const jobs = [
+    await queue.add("a", 1, opts),
+    ...(await queue.addBulk([{ name: "a", data: 1, opts }])),
+  ];
+  for (const job of jobs) {
+    expect(await job.waitUntilFinished()).toMatchObject({ ownDefault: 2, ...opts });
+  }
+  expect([queue.opts, worker.opts]).toMatchObject([{ ownOfQueue: 1 }, { ownOfWorker: 3 }]);
+  const names = [
+    "ownDefault of a job",
+    "ownOfQueue of a Queue",
+    "ownOfWorker of a Worker",
+    "ownOfJob of a job",
+  ];
+  expect(warned()).toEqual(names.map((name) => `The option ${name} has no effect, as in BullMQ.`));
+});
+
+test("bullmq: an option that only BullMQ honours is refused, unless it is off", async () => {
+  const { queue, work } = await open();
+  await queue.add("a", 1, Object({ lifo: false, parent: null }));
+  await expect(queue.add("a", 1, Object({ batch: { size: 2 } }))).rejects.toThrow("batch");
+  const workWith = (opts: object) => () => work(async () => {}, opts);
+  expect(workWith({ group: { concurrency: 1 } })).toThrow("group of a Worker");
+  expect(workWith({ maxStartedAttempts: 2 })).toThrow("maxStartedAttempts");
+  expect(workWith({ limiter: { max: 1, duration: 1_000, groupKey: "a" } })).toThrow("groupKey");
+  expect(workWith({ settings: { repeatStrategy() {} } })).toThrow("repeatStrategy");
+});
+
+test("bullmq: a member that we lack is refused by name", async () => {
+  const { queue, work } = await open();
+  const [job, worker] = [await queue.add("a", 1), work(async () => {})];
+  await expect(Object(queue).getRateLimitTtl()).rejects.toThrow("queue.getRateLimitTtl");
+  await expect(Object(worker).getNextJob()).rejects.toThrow("worker.getNextJob");
+  await expect(Object(job).clearLogs()).rejects.toThrow("job.clearLogs");
+  await expect(Object(bull.Job).create()).rejects.toThrow("Job.create");
+  expect(() => Object(queue).toKey("wait")).toThrow("queue.toKey");
+  expect(() => Object(queue).keys).toThrow("queue.keys");
+  expect(() => new bull.QueueEventsProducer("a")).toThrow("QueueEventsProducer");
+  expect(() => new bull.Worker("a", null)).toThrow("getNextJob");
+});
+
+test("bullmq: a subclass may have a field with the name of a missing member", async () => {
+  const { app } = await open();
+  class Mails extends bull.Queue {
+    constructor() {
+      super("mail", { app });
+      Object(this).client = "smtp";
+    }
+  }
+  expect(Object(new Mails()).client).toBe("smtp");
+});
+
+test("bullmq: the default export has the named ones", () => {
+  const { default: _whole, ...named } = bull;
+  expect({ ...whole }).toEqual(named);
+});
+
+test("bullmq: debounce is deduplication, and discard ends the attempts", async () => {
+  const { queue, work } = await open();
+  const opts = { attempts: 3, debounce: { id: "d" } };
+  const [first, second] = [await queue.add("a", 1, opts), await queue.add("a", 2, opts)];
+  expect(second.id).toBe(first.id);
+  const worker = work(async (job) => {
+    job.discard();
+    throw new Error("For good.");
+  });
+  await next(worker, "failed");
+  expect(await first.getState()).toBe("failed");
+  const json = (await queue.getJob(`${first.id}`))?.asJSON();
+  expect(json).toMatchObject({ data: "1", attemptsMade: 1, failedReason: '"For good."' });
+});
+
+test("bullmq: a closed Queue goes on working only if it was given a client", async () => {
+  const { queue, queueOf } = await open();
+  const withClient = queueOf("mail", { connection: { duplicate() {} } });
+  await Promise.all([queue.close(), withClient.close()]);
+  await expect(queue.add("a", 1)).rejects.toThrow("closed");
+  await withClient.add("a", 1);
+  expect(await withClient.getWaitingCount()).toBe(1);
+});
