@@ -28,8 +28,14 @@ export function refuseMembers(target: object, owner: string, members: MissingMem
   };
   define(calls, (name) => ({ value: rejecting(name), writable: true }));
   define(syncCalls, (name) => ({ value: throwing(name), writable: true }));
-  define(promises, (name) => ({ get: rejecting(name), set: overriding(name) }));
+  define(promises, (name) => ({ get: () => handled(rejecting(name)()), set: overriding(name) }));
   define(values, (name) => ({ get: throwing(name), set: overriding(name) }));
+}
+
+/** Reading a property must not end the process with an unhandled rejection. */
+function handled(promise: Promise<unknown>): Promise<unknown> {
+  promise.catch(() => {});
+  return promise;
 }
 
 /** A subclass may have a field of its own with such a name. */

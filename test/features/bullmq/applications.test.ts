@@ -51,6 +51,9 @@ test("bullmq: a member that we lack is refused by name", async () => {
   await expect(Object(job).clearLogs()).rejects.toThrow("job.clearLogs");
   await expect(Object(bull.Job).create()).rejects.toThrow("Job.create");
   expect(() => Object(queue).toKey("wait")).toThrow("queue.toKey");
+  expect(() => Object(queue).setGlobalConcurrency(1)).toThrow("queue.setGlobalConcurrency");
+  // An unhandled rejection would fail this file.
+  expect(Object(queue).client).toBeInstanceOf(Promise);
   expect(() => Object(queue).keys).toThrow("queue.keys");
   expect(() => new bull.QueueEventsProducer("a")).toThrow("QueueEventsProducer");
   expect(() => new bull.Worker("a", null)).toThrow("getNextJob");
