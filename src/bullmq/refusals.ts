@@ -5,7 +5,6 @@ import { InvalidOptionsError } from "../index.ts";
 const FLOWS = "Start the children from the processor, with job.ctx.run or job.ctx.map.";
 const SCHEDULERS = "Use queue.upsertJobScheduler, getJobSchedulers and removeJobScheduler.";
 const REDIS = "There is no Redis. Create your own client, or use app.store.";
-const LIMITS = "Use the Worker's limiter, or define a task with the option limit.";
 const METRICS = "Use etask/metrics or etask/otel.";
 const MANUAL = "Return or throw from the processor, or use app.tasks.take.";
 const SANDBOXES = "Pass a function, or define a task with the option isolate.";
@@ -23,7 +22,8 @@ const ADVICE: Readonly<Record<string, string>> = {
   ...each("jobScheduler JobScheduler Repeat repeatJobKey prevMillis repeatStrategy", SCHEDULERS),
   ...each("client getBackend backend backendFactory keys toKey scripts redisVersion", REDIS),
   ...each("databaseType RedisConnection QueueKeys Scripts getMeta getRanges", REDIS),
-  ...each("setGlobalConcurrency setGlobalRateLimit", LIMITS),
+  setGlobalConcurrency: "Run one Worker with that concurrency, or a task with the option limit.",
+  setGlobalRateLimit: "Use the Worker's limiter.",
   ...each("telemetry trace getMetrics exportPrometheusMetrics recordJobCountsMetric", METRICS),
   ...each("getNextJob processJob moveToCompleted moveToFailed extendJobLocks", MANUAL),
   ...each("asJSONSandbox", SANDBOXES),
