@@ -14,6 +14,7 @@ export {
 } from "./errors.ts";
 export * from "./helpers.ts";
 export { Job } from "./job.ts";
+export type * from "./job-aliases.ts";
 export { PRIORITY_LIMIT } from "./job-options.ts";
 export {
   FlowProducer,
@@ -25,7 +26,7 @@ export {
   Repeat,
   Scripts,
 } from "./missing.ts";
-export { type MoveOptions, type MoveReport, moveJobs } from "./move/move-jobs.ts";
+export { type MoveJobsOptions, type MoveReport, moveJobs } from "./move/move-jobs.ts";
 export type * from "./other-types.ts";
 export type { Processor } from "./processing.ts";
 export { type DataOf, Queue, type QueueListener } from "./queue.ts";

@@ -50,7 +50,7 @@ export interface MissingClass {
   new (...given: unknown[]): object;
 }
 
-/** The base of a class that exists only so that imports resolve. */
+/** A class that exists only so that imports resolve. */
 function missingClass(name: string): MissingClass {
   return class {
     constructor() {
@@ -59,13 +59,14 @@ function missingClass(name: string): MissingClass {
   };
 }
 
-const Flows: MissingClass = missingClass("FlowProducer");
-const CustomEvents: MissingClass = missingClass("QueueEventsProducer");
-
 /** Not supported: its constructor throws. */
-export class FlowProducer extends Flows {}
+export const FlowProducer: MissingClass = missingClass("FlowProducer");
+/** Only for declarations. */
+export type FlowProducer = object;
 /** Not supported: its constructor throws. */
-export class QueueEventsProducer extends CustomEvents {}
+export const QueueEventsProducer: MissingClass = missingClass("QueueEventsProducer");
+/** Only for declarations. */
+export type QueueEventsProducer = object;
 /** Not supported: its constructor throws. */
 export const QueueScheduler: MissingClass = missingClass("QueueScheduler");
 /** Not supported: its constructor throws. */

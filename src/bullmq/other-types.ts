@@ -1,5 +1,4 @@
 /** Further types that applications import from BullMQ 5 and 6, also for features that we lack. */
-import type { Job } from "./job.ts";
 import type {
   AdvancedOptions,
   DeduplicationOptions,
@@ -26,14 +25,6 @@ export type FlowProducerOptions = QueueBaseOptions;
 export type RedisClient = Untyped;
 /** A client of Redis. It is never opened. */
 export type IRedisClient = Untyped;
-/** The job that a backoff strategy gets. */
-export type MinimalJob<Data = Untyped, Result = Untyped, Name extends string = string> = Job<
-  Data,
-  Result,
-  Name
->;
-/** The job of a sandboxed processor. Pass that function to the Worker instead of its file. */
-export type SandboxedJob<Data = Untyped, Result = Untyped> = Job<Data, Result>;
 
 /** The options of `queue.obliterate`. */
 export interface ObliterateOpts {
@@ -103,9 +94,3 @@ export interface FlowJob {
 
 /** A child in a flow. Flows are not supported. */
 export type FlowChildJob = FlowJob;
-
-/** A job of a flow with its children. Flows are not supported. */
-export interface JobNode {
-  job: Job;
-  children?: JobNode[];
-}

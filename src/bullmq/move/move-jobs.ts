@@ -16,7 +16,7 @@ import type { Contents, Side } from "./side.ts";
 import { StoreSide } from "./store-side.ts";
 
 /** The options of {@link moveJobs}. */
-export interface MoveOptions {
+export interface MoveJobsOptions {
   /** The class `Queue` of the real BullMQ 5 or 6. */
   Queue: new (
     name: string,
@@ -54,7 +54,7 @@ const PROBLEMS_SHOWN_MAX = 20;
 export async function moveJobs(
   direction: string,
   names: readonly string[],
-  options: MoveOptions,
+  options: MoveJobsOptions,
 ): Promise<MoveReport> {
   requireArguments(direction, names, options);
   const { connection, prefix = "bull", defaultJobOptions: defaults = {} } = options;
@@ -86,7 +86,11 @@ export async function moveJobs(
   }
 }
 
-function requireArguments(direction: string, names: readonly string[], options: MoveOptions): void {
+function requireArguments(
+  direction: string,
+  names: readonly string[],
+  options: MoveJobsOptions,
+): void {
   refuseUnknown("moveJobs", options, "Queue connection prefix defaultJobOptions appOptions");
   if (direction !== "to-etask" && direction !== "to-redis") {
     throw invalid("The direction", "to-etask or to-redis", direction);

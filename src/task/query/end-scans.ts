@@ -51,7 +51,7 @@ const STATES_REMEMBERED_MAX = 100_000;
 const READS_AT_ONCE = 64;
 
 /** The end of a task, with the time and revision of its state. */
-export interface End {
+export interface ScannedEnd {
   readonly id: string;
   readonly ms: number;
   readonly revision: Revision;
@@ -68,12 +68,12 @@ export interface Success {
 /** How the unsuccessful tasks of a queue differ from its dead letters. */
 export interface Corrections {
   /** Cancelled and expired tasks. */
-  readonly added: readonly End[];
+  readonly added: readonly ScannedEnd[];
   /** The keys of the dead letters of tasks with a retention of 0, which are about to be removed. */
   readonly removed: ReadonlySet<string>;
 }
 
-interface KnownState extends End {
+interface KnownState extends ScannedEnd {
   readonly outcome: "open" | "succeeded" | "unsuccessful" | "removed";
 }
 
@@ -121,7 +121,7 @@ export class EndScans {
 
   /** Finds the unsuccessful tasks that are no dead letters, and the reverse. */
   async corrections(ownKeys: number): Promise<Corrections> {
-    const added: End[] = [];
+    const added: ScannedEnd[] = [];
     const removed = new Set<string>();
     if (await this.#hasOnlyLetters(ownKeys)) return { added, removed };
     const expiring = await this.#expiring(ownKeys);

@@ -9,7 +9,7 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { afterKey, countIn, keyRange } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
 import { failedKey, failedRange, parseFailedKey } from "../keys/keyspace.ts";
-import { type Corrections, type End, EndScans, type Success } from "./end-scans.ts";
+import { type Corrections, EndScans, type ScannedEnd, type Success } from "./end-scans.ts";
 import { firstKeys, lastKeys, type TimedRange } from "./key-scans.ts";
 import { byText, firstSorted, type QueueScope, type TaskSet } from "./task-set.ts";
 
@@ -149,6 +149,6 @@ function byRevisions(a: Success, b: Success): number {
   return a.revision - b.revision || a.started - b.started || byAge;
 }
 
-function byEnd(a: End, b: End): number {
+function byEnd(a: ScannedEnd, b: ScannedEnd): number {
   return a.ms - b.ms || a.revision - b.revision || byText(a.id, b.id);
 }

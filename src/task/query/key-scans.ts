@@ -9,7 +9,7 @@ import type { Entry, Store } from "../../store/store.ts";
 const SPARE_KEYS = 32;
 
 /** Where keys are read. */
-export interface KeySource {
+export interface ScanSource {
   readonly store: Store;
   readonly clock: Clock;
 }
@@ -23,7 +23,7 @@ export interface TimedRange extends KeyRange {
 
 /** The keys of a range, in pages of at most `limit`. They are not of one revision. */
 export async function* keyPages(
-  { store, clock }: KeySource,
+  { store, clock }: ScanSource,
   range: KeyRange,
   limit: number = RANGE_LIMIT_MAX,
 ): AsyncGenerator<readonly Entry[], void> {
@@ -37,7 +37,7 @@ export async function* keyPages(
 
 /** At least the first `count` keys of a range, if it has that many. */
 export async function firstKeys(
-  source: KeySource,
+  source: ScanSource,
   range: KeyRange,
   count: number,
 ): Promise<Entry[]> {
@@ -53,7 +53,7 @@ export async function firstKeys(
  * millisecond. Stores read only forwards, so this first bisects the time, by counts.
  */
 export async function lastKeys(
-  source: KeySource,
+  source: ScanSource,
   range: TimedRange,
   count: number,
 ): Promise<Entry[]> {

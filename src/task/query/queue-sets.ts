@@ -12,7 +12,7 @@
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { readyRange } from "../keys/ready-keys.ts";
 import { EndedSets } from "./ended-sets.ts";
-import type { Member, QueueScope, TaskSet } from "./task-set.ts";
+import type { QueueScope, SetMember, TaskSet } from "./task-set.ts";
 import { pendingSet, runningSet, type ShortSnooze, scheduledSet } from "./unfinished-sets.ts";
 
 const IDS_AT_ONCE = 64;
@@ -68,10 +68,10 @@ export class QueueSets {
     return (await store.range(readyRange(queue), { limit: 1, keysOnly: true })).entries.length > 0;
   }
 
-  /** Ids in small batches, the oldest task or the next to run first. Each may have changed since. */
+  /** Ids in small batches, the oldest or the next to run first. Each may have changed since. */
   async *ids(name: SetName, slice: SetSlice = {}): AsyncGenerator<string[], void> {
     const members = await membersOf(this.#sets[name], slice);
-    const idOf = async (member: Member) => (typeof member === "string" ? member : member());
+    const idOf = async (member: SetMember) => (typeof member === "string" ? member : member());
     for (let start = 0; start < members.length; start += IDS_AT_ONCE) {
       const ids = await mapConcurrent(members.slice(start, start + IDS_AT_ONCE), idOf);
       yield ids.filter((id) => id !== undefined);
@@ -88,7 +88,7 @@ export class QueueSets {
 async function membersOf(
   set: TaskSet,
   { from = 0, to = Infinity, reverse = false }: SetSlice,
-): Promise<Member[]> {
+): Promise<SetMember[]> {
   if (to === 0) return [];
   if (from >= 0) return (await set.first(to < 0 ? Infinity : to, reverse)).slice(from, to);
   const isFromEnd = to < 0 || to === Infinity;

@@ -1,20 +1,20 @@
 /** What the parts of `queue-sets.ts` have in common. */
-import type { KeySource } from "./key-scans.ts";
+import type { ScanSource } from "./key-scans.ts";
 
 /** A queue that has only tasks whose ids begin with `prefix`, and all of those. */
-export interface QueueScope extends KeySource {
+export interface QueueScope extends ScanSource {
   readonly queue: string;
   readonly prefix: string;
 }
 
 /** A task of a set: its id, or a read that finds it, unless the task has left the set. */
-export type Member = string | (() => Promise<string | undefined>);
+export type SetMember = string | (() => Promise<string | undefined>);
 
 /** Some tasks of a queue, in an order. A task that changes during a call may be missed. */
 export interface TaskSet {
   count(): Promise<number>;
   /** The first `count` members, or fewer if there are no more. With `reverse`, from the last. */
-  first(count: number, reverse: boolean): Promise<Member[]>;
+  first(count: number, reverse: boolean): Promise<SetMember[]>;
 }
 
 /** Whether the id is that of a top-level task of the scope. A step adds a slash to its parent's. */

@@ -31,7 +31,7 @@ export interface ShortSnooze {
 }
 
 /** The tasks of the highest priority, or all others. */
-export type Priorities = "highest" | "lower";
+type Priorities = "highest" | "lower";
 
 interface Snoozed {
   readonly id: string;

@@ -24,7 +24,7 @@ export function blockWith(text: string): string {
   return block.text;
 }
 
-/** A project for the tests of a file or suite, in which the peer `peer` is installed as `bullmq`. */
+/** A project for the tests of a file or suite, in which `peer` is installed as `bullmq`. */
 export function projectForFile(peer: "bullmq" | "bullmq5") {
   let project: Project;
   beforeAll(async () => {

@@ -155,7 +155,10 @@ test("tidy: the rooms of a folder import each other one way", () => {
 });
 
 test("tidy: an exported name means one thing", () => {
-  const namedByBullmq = ["QueueOptions", "Telemetry", "Worker", "WorkerOptions"];
+  const namedByBullmq = (
+    "ClusterOptions DebounceOptions Metrics MetricsOptions QueueOptions Repeat RetryOptions " +
+    "Telemetry Worker WorkerOptions"
+  ).split(" ");
   const homes = new Map<string, Set<string>>();
   for (const { path, tree } of product) {
     if (path.includes("/generated/")) continue;
@@ -304,8 +307,9 @@ test("tidy: no comment exempts code from Biome's bans", () => {
   const findings = everything.flatMap(({ path, lines }) =>
     lines.flatMap((line, index) => (exempts.test(line) ? [`${path}:${index + 1}`] : [])),
   );
-  // The one exception: code for BullMQ compiles only if its type parameters default to `any`.
-  expect(findings.map((place) => place.split(":")[0])).toEqual(["src/bullmq/types.ts"]);
+  // Code for BullMQ needs a default export, and type parameters that default to `any`.
+  const allowed = ["src/bullmq/index.ts", "src/bullmq/types.ts"];
+  expect(findings.map((place) => place.split(":")[0])).toEqual(allowed);
 });
 
 test("tidy: no literal is spread only to save lines", () => {
