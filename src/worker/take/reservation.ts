@@ -23,6 +23,7 @@
  * Two things end by themselves: a handler leaves its slot when it ends (`slot-handle.ts`), and the
  * permits that a task's state names go with the commit of its outcome.
  */
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -76,8 +77,8 @@ export class Reservation implements SlotWaiter {
   #batch: TaskBatch | undefined;
   #attempt: Attempt | undefined;
   #stopKeepingLease: (() => void) | undefined;
-  /** Whether the store has put the taken task back at its old position. */
-  #wasRequeued = false;
+  /** Set if one slot waits for this task. Resolves to whether it is at its old position again. */
+  #requeued: Deferred<boolean> | undefined;
   /** Only under a rate limit or a budget: the margin, and when the task was picked and taken. */
   readonly #rateLimitTimes:
     | { readonly marginMs: number; readonly pickedAt: number; takenAt: number }
@@ -142,18 +143,19 @@ export class Reservation implements SlotWaiter {
     const slot = batch ? sharedSlot(batch, id, onLeave) : ownSlot(slots, position.queue, onLeave);
     // This method is called in the async context of whichever task or caller freed or filled the
     // slot. `outside` keeps the handler from inheriting that context.
-    outside(() => run(attempt, slot, this)).finally(() => (batch ?? slots).recorded());
+    outside(() => run(attempt, slot, this)).finally(() => {
+      this.#requeued?.resolve(false);
+      (batch ?? slots).recorded();
+    });
   }
 
   /** Gives the task back, because it got no slot in time or may not run. */
   missedSlot(): void {
-    const { giveBack, slots, returning } = this.#deps;
-    let givenBack = giveBack(this.#attempt as Attempt, this);
-    if (slots.isGivingBack) {
-      const requeuing = givenBack.then(() => this.#wasRequeued);
-      givenBack = returning.untilBack(this.entry, requeuing);
-    }
-    givenBack.finally(() => this.#undoOccupy());
+    const { giveBack, slots } = this.#deps;
+    const isBack = slots.isGivingBack ? this.#untilBack() : undefined;
+    const givenBack = giveBack(this.#attempt as Attempt, this);
+    givenBack.then(() => this.#requeued?.resolve(false));
+    (isBack ?? givenBack).finally(() => this.#undoOccupy());
   }
 
   /**
@@ -163,14 +165,16 @@ export class Reservation implements SlotWaiter {
    * later starts.
    */
   measureAndCheckIfLate(): boolean {
-    const { start } = this.#attempt as Attempt;
+    const { start, position } = this.#attempt as Attempt;
     if (!start || !this.#rateLimitTimes || this.#stage !== "taken") return false;
-    const { runtime, permits } = this.#deps;
+    const { runtime, permits, slots } = this.#deps;
     const { marginMs, pickedAt, takenAt } = this.#rateLimitTimes;
     const setupMs = runtime.clock.monotonic() - takenAt;
     const times = { marginMs, takeMs: takenAt - pickedAt, setupMs, batchMs: this.#batch?.waitMs };
     permits.margins.measured(this.entry.record, times);
-    return runtime.clock.now() > start.by || this.#batch?.isWorking === true;
+    const isLate = runtime.clock.now() > start.by || this.#batch?.isWorking === true;
+    if (isLate && !this.#batch) slots.keepPlace(position.queue, () => this.#untilBack());
+    return isLate;
   }
 
   /**
@@ -211,6 +215,11 @@ export class Reservation implements SlotWaiter {
     this.#stage = "released";
   }
 
+  #untilBack(): Promise<void> {
+    this.#requeued = createDeferred();
+    return this.#deps.returning.untilBack(this.entry, this.#requeued.promise);
+  }
+
   #releaseUntaken(fate: "waits" | "gone"): void {
     if (fate === "waits" && this.#putBack) this.#putBack();
     else this.#deps.permits.release(this.entry.permits);
@@ -228,7 +237,7 @@ export class Reservation implements SlotWaiter {
   #releaseTaken({ outcome, handlerDone }: EndedAttempt): void {
     const { permits } = this.#deps;
     const attempt = this.#attempt as Attempt;
-    this.#wasRequeued = outcome?.kind === "released";
+    this.#requeued?.resolve(outcome?.kind === "released");
     if (this.#neverBegan(outcome)) permits.freeStart(attempt);
     const { lent } = attempt;
     if (!lent) return;

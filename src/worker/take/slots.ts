@@ -160,6 +160,14 @@ export class Slots {
     this.clear();
   }
 
+  /** {@link keepOrder} for a task that returns from its slot, which it leaves before it is back. */
+  keepPlace(queue: string, untilBack: () => Promise<void>): void {
+    this.keepOrder();
+    if (!this.#isGivingBack) return;
+    this.#incrementUsed(queue);
+    untilBack().finally(() => this.release(queue));
+  }
+
   /** Requeues all tasks that wait for a slot. */
   clear(): void {
     this.#cancelTimer?.();

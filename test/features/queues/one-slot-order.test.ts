@@ -16,7 +16,7 @@ const isTake = deleting(READY);
 const everyFifteenthSlow = (n: number) => (n % 15 === 14 ? 90 + (n % 7) * 20 : 0);
 
 interface Scene {
-  readonly options?: { readonly limit?: { readonly running: number } };
+  readonly options?: { readonly limit?: { readonly running?: number; starts?: string } };
   readonly handlerMs?: (n: number) => number;
   /** How late the watches show that a task waits; infinite: never. */
   readonly watchMs?: number;
@@ -84,6 +84,17 @@ test.each<[string, Scene]>([
   expect(idleMsMax).toBeLessThan(SHOWN_MS_MAX / 2);
   expect(Math.max(...takeSizes)).toBeGreaterThan(5);
 });
+
+test.each([0, 150])(
+  "one slot: starts that miss their rate's time keep the order (%d)",
+  async (watchMs) => {
+    const handlerMs = (n: number) => (n % 15 === 14 ? HELD_MS_MAX * 0.8 : 0);
+    const options = { limit: { starts: "500/1s" } };
+    const { started, takeSizes } = await workOff({ handlerMs, watchMs, options });
+    expect(started).toEqual(BACKLOG);
+    expect(takeSizes.reduce((sum, size) => sum + size)).toBeGreaterThan(BACKLOG.length);
+  },
+);
 
 test("one slot: a backlog starts in order if one of several takes fails", async () => {
   const { started } = await workOff({ handlerMs: () => 1, answerMs: () => 20, failedTake: 6 });
