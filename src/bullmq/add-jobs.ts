@@ -52,7 +52,8 @@ function withLimit(job: NewJob): NewJob {
 /** Adds a job. Returns its id, or that of the job with which it was combined. */
 export async function addJob(queue: StoredQueue, given: NewJob): Promise<string> {
   const options = optionsOf(queue, given);
-  const job = (await queue.limiter.isSet()) ? withLimit(given) : given;
+  const isLimited = given.tx ? queue.limiter.wasSet() : await queue.limiter.isSet();
+  const job = isLimited ? withLimit(given) : given;
   const { input, tx } = job;
   if (tx) options.tx = tx;
   // In a transaction, the call joins only after the commit, which is too late to free the id.
@@ -63,13 +64,14 @@ export async function addJob(queue: StoredQueue, given: NewJob): Promise<string>
 
 /** Adds jobs in order, and returns their ids. If one is invalid, none is added. */
 export async function addJobs(queue: StoredQueue, given: readonly NewJob[]): Promise<string[]> {
-  const jobs = (await queue.limiter.isSet()) ? given.map(withLimit) : given;
-  const items = jobs.map((job) => Object.assign(optionsOf(queue, job), { input: job.input }));
+  const options = given.map((job) => optionsOf(queue, job));
   const ids: string[] = [];
-  if (jobs.some(({ tx }) => tx) || mayReuseId(jobs)) {
-    for (const job of jobs) ids.push(await addJob(queue, job));
+  if (given.some(({ tx }) => tx) || mayReuseId(given)) {
+    for (const job of given) ids.push(await addJob(queue, job));
     return ids;
   }
+  const jobs = (await queue.limiter.isSet()) ? given.map(withLimit) : given;
+  const items = jobs.map(({ input }, index) => Object.assign(options[index] as Draft, { input }));
   const handles = await queue.app.tasks.enqueueMany(queue.key, items);
   for (const [index, job] of jobs.entries()) {
     const handle = handles[index] as TaskHandle;
@@ -115,7 +117,7 @@ async function joined(queue: StoredQueue, job: NewJob, handle: TaskHandle): Prom
 async function freeId(queue: StoredQueue, taskId: string): Promise<boolean> {
   let task = await queue.app.tasks.get(taskId);
   if (task?.finishedAt && !isRemoved(task)) {
-    await queue.trimmer.flushIfSmall();
+    await queue.trimmer.flush();
     task = await queue.app.tasks.get(taskId);
   }
   if (task && !isRemoved(task)) return false;

@@ -58,7 +58,7 @@ export class WorkerDrain {
   }
 
   async #findsNoJob(queue: StoredQueue): Promise<boolean> {
-    if (!(await queue.isDrained())) return false;
+    if (await queue.lists.hasWaiting()) return false;
     // The store knows of jobs that the Worker has taken, but not started yet.
     const { items } = await queue.app.workers.list();
     const { id, jobs } = this.#load();

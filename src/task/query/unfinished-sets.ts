@@ -3,7 +3,7 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { countIn, type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
-import { dueRange, idOfDueKey, taskKey } from "../keys/keyspace.ts";
+import { dueRange, idOfDueKey, taskKey, tasksRange } from "../keys/keyspace.ts";
 import { PRIORITY_MAX } from "../keys/names.ts";
 import {
   priorityTextIn,
@@ -120,6 +120,7 @@ async function snoozedTasks(scope: QueueScope, { reason, ms }: ShortSnooze): Pro
 /** The scheduled tasks by their due times. Their index has the keys of all queues. */
 export function scheduledSet(scope: QueueScope, snooze: ShortSnooze): TaskSet {
   async function* pages() {
+    if ((await firstKeys(scope, tasksRange(scope.prefix), 1)).length === 0) return;
     const pending = new Set((await snoozedTasks(scope, snooze)).map(({ id }) => id));
     for await (const entries of keyPages(scope, dueRange(INSTANT_MS_MAX))) {
       const ids = entries.map(({ key }) => idOfDueKey(key));

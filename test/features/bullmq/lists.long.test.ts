@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { checkAgreement, expectJobs } from "./lists/agreement.ts";
 import { HOUR, idsOf, openCounted } from "./lists/counted.ts";
+import { next } from "./quick.ts";
 
 test.each(scenarioStores)("$name: lists, counts and states of jobs agree", async ({ open }) => {
   await using store = await open();
@@ -22,6 +23,20 @@ test("bullmq: polled counts of a large queue reuse a scan, until this process cl
   expect(await queue.getCompletedCount()).toBe(12_990);
   await end("completed", 1);
   await expect.poll(() => queue.getCompletedCount()).toBeGreaterThan(12_990);
+});
+
+test("bullmq: in a large queue too, the id of a job that its Worker removes is free", async () => {
+  await using counted = await openCounted();
+  const { queue, add, work } = counted;
+  await add(26_000, { delay: HOUR });
+  await queue.getCompletedCount();
+  const worker = work(async ({ data }) => data, { removeOnComplete: { count: 0 } });
+  for (const data of [1, 2, 3]) {
+    const completed = next(worker, "completed");
+    await queue.add("a", data, { jobId: "same", removeOnComplete: undefined });
+    expect((await queue.getJob("same"))?.data).toBe(data);
+    await completed;
+  }
 });
 
 test("bullmq: counts are exact beside more than 10,000 delayed jobs of another queue", async () => {

@@ -3,6 +3,7 @@ import type { AddressInfo } from "node:net";
 import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
+import { Queue } from "../../../src/bullmq/index.ts";
 import { chain } from "../../../src/canvas/index.ts";
 import { followTask } from "../../../src/client/index.ts";
 import { createTaskFeed } from "../../../src/dashboard/index.ts";
@@ -353,6 +354,19 @@ test("tx: all of it works through PgBouncer, with and without a listener", async
     const listeners = `select from pg_stat_activity where query = 'listen "etask.${shop.schema}"'`;
     await expect.poll(() => server().sql(listeners)).toHaveLength(listen ? 1 : 0);
   }
+});
+
+test("tx: a Queue of etask/bullmq adds jobs while its transaction fills the pool", async () => {
+  await using bouncer = await startPgBouncer(server(), { default_pool_size: 1 });
+  await using app = await createApp({ store: newStoreIn(bouncer.url), logger: false });
+  const queue = new Queue("mail", { app });
+  await queue.waitUntilReady();
+  await using tx = await begin(bouncer.url);
+  await queue.add("one", 1, { tx });
+  await queue.addBulk([{ name: "two", data: 2, opts: { tx } }]);
+  await tx.query("COMMIT");
+  await expect.poll(() => queue.getWaitingCount()).toBe(2);
+  await queue.close();
 });
 
 test("tx: the example runs, and ends by itself", async () => {
