@@ -47,6 +47,11 @@ export function scheduledJobId(scheduler: string, time: number): string {
   return `repeat:${scheduler}:${time}`;
 }
 
+/** The time in the id of a scheduler's job. */
+export function scheduledTimeOf(jobId: string): number {
+  return Number(jobId.slice(jobId.lastIndexOf(":") + 1));
+}
+
 /** The id of a job's task. */
 export function taskIdOf(key: string, jobId: string): string {
   const [, scheduler, time] = /^repeat:(.*):([1-9]\d{0,13})$/s.exec(jobId) ?? [];

@@ -18,8 +18,8 @@ const ADVICE: Readonly<Record<string, string>> = {
   ...each("moveToWaitingChildren getChildrenValues getDependencies getDependenciesCount", FLOWS),
   ...each("getIgnoredChildrenFailures getFailedChildrenValues toFlowEntry", FLOWS),
   ...each("removeChildDependency removeUnprocessedChildren", FLOWS),
-  ...each("repeat getRepeatableJobs removeRepeatable removeRepeatableByKey", SCHEDULERS),
-  ...each("jobScheduler JobScheduler Repeat repeatJobKey prevMillis repeatStrategy", SCHEDULERS),
+  ...each("repeat Repeat repeatJobKey", "Pass the option repeat to queue.add itself."),
+  ...each("jobScheduler JobScheduler repeatStrategy", SCHEDULERS),
   ...each("client getBackend backend backendFactory keys toKey scripts redisVersion", REDIS),
   ...each("databaseType RedisConnection QueueKeys Scripts getMeta getRanges", REDIS),
   setGlobalConcurrency: "Run one Worker with that concurrency, or a task with the option limit.",
@@ -98,9 +98,14 @@ export function checkNames(options: object, { owner, known, refused }: OptionNam
   for (const name of Object.keys(options)) {
     const value = Object(options)[name];
     if (known.has(name) || value === undefined) continue;
-    if (!refused.has(name)) warn(`The option ${name} of ${owner} has no effect, as in BullMQ.`);
+    if (!refused.has(name)) warnIgnored(name, owner);
     else if (value) throw unsupported(`the option ${name} of ${owner}`, adviceFor(name));
   }
+}
+
+/** Warns of an option that BullMQ ignores, as we do. */
+export function warnIgnored(name: string, owner: string): void {
+  warn(`The option ${name} of ${owner} has no effect, as in BullMQ.`);
 }
 
 /** Refuses a value that is set, and is not a number from 0 to `max`. */

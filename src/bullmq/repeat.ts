@@ -2,23 +2,19 @@
 import { systemClock } from "../base/time/clock.ts";
 import type { App, ScheduleSettings, ScheduleView } from "../index.ts";
 import { cronOf } from "./patterns.ts";
-import { invalid, refuseUnknown, unsupported } from "./refusals.ts";
-import { pack } from "./stored-job.ts";
-import type { JobSchedulerJson, RepeatOptions } from "./types.ts";
+import { invalid, refuseUnknown } from "./refusals.ts";
+import { pack, type Repeat } from "./stored-job.ts";
+import type { RepeatOptions } from "./types.ts";
 
-/** The options of a scheduler as they were given, with dates in milliseconds. */
-export type Repeat = Pick<
-  JobSchedulerJson,
-  "pattern" | "every" | "tz" | "limit" | "startDate" | "endDate"
->;
+const OPTIONS = "pattern every tz utc startDate endDate limit count immediately key jobId";
 
 /** etask previews at most so many times of a pattern. */
 export const PATTERN_LIMIT_MAX = 1_000;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
 export function repeatOf(given: RepeatOptions): Repeat {
-  refuseUnknown("a scheduler", given, "pattern every tz startDate endDate limit immediately");
-  const { pattern, tz, limit, startDate, endDate, immediately } = given;
+  refuseUnknown("a scheduler", given, OPTIONS);
+  const { pattern, tz, limit, startDate, endDate, key, jobId } = given;
   if (!pattern === !given.every)
     throw invalid("A scheduler", "given either pattern or every", given);
   // BullMQ also takes digits, such as those of an environment variable.
@@ -26,7 +22,6 @@ export function repeatOf(given: RepeatOptions): Repeat {
   if (every !== undefined && !(every >= 1_000)) {
     throw invalid("every", "a number of milliseconds from 1000", given.every);
   }
-  if (immediately && startDate) throw unsupported("immediately with startDate", "Remove one.");
   const limitMax = pattern ? PATTERN_LIMIT_MAX : Infinity;
   if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= limitMax)) {
     throw invalid(
@@ -37,7 +32,15 @@ export function repeatOf(given: RepeatOptions): Repeat {
   }
   const dates = { startDate: msOf("startDate", startDate), endDate: msOf("endDate", endDate) };
   if (Number(dates.endDate) < systemClock.now()) throw invalid("endDate", "in the future", endDate);
-  return pack({ pattern, every, tz, limit, ...dates }) as Repeat;
+  const utc = given.utc ? true : undefined;
+  return pack({ pattern, every, tz, utc, limit, ...dates, key, jobId }) as Repeat;
+}
+
+/** How many jobs of the `limit` have been added already. */
+export function countOf({ count }: RepeatOptions): number {
+  if (!count) return 0;
+  if (Number.isInteger(count) && count > 0) return count;
+  throw invalid("count", "an integer from 0", count);
 }
 
 function msOf(field: string, date: RepeatOptions["endDate"]): number | undefined {
@@ -83,8 +86,8 @@ export function localTimeZone(): string {
   return Intl.DateTimeFormat().resolvedOptions().timeZone;
 }
 
-function patternTimes({ pattern = "", tz, startDate }: Repeat): ScheduleSettings {
-  const timeZone = tz || localTimeZone();
+function patternTimes({ pattern = "", tz, utc, startDate }: Repeat): ScheduleSettings {
+  const timeZone = utc ? "UTC" : tz || localTimeZone();
   // In BullMQ, a pattern first runs after `startDate`, not at it.
   return { cron: cronOf(pattern), timeZone, ...(startDate && { start: new Date(startDate + 1) }) };
 }

@@ -8,60 +8,106 @@
 import { isDeepStrictEqual } from "node:util";
 import { systemClock } from "../base/time/clock.ts";
 import { ScheduleConflictError, type ScheduleView, type TaskView } from "../index.ts";
-import { checkForStore } from "./add-jobs.ts";
+import { checkForStore, newJob } from "./add-jobs.ts";
 import { type JobOwner, jobOf } from "./job.ts";
 import { settingsOf } from "./job-options.ts";
 import { scheduledJobId, scheduleName } from "./names.ts";
-import { hasTimes, type Repeat, repeatOf, timesOf } from "./repeat.ts";
-import { type JobInput, jobInputOf, unpack } from "./stored-job.ts";
+import { unsupported, warnIgnored } from "./refusals.ts";
+import { countOf, hasTimes, repeatOf, timesOf } from "./repeat.ts";
+import { type JobInput, jobInputOf, pack, type Repeat, unpack } from "./stored-job.ts";
 import type { StoredQueue } from "./stored-queue.ts";
-import type { JobSchedulerJson, RepeatOptions } from "./types.ts";
+import type { JobSchedulerJson, JobsOptions, JobTemplate, RepeatOptions } from "./types.ts";
 
 const TRIES_MAX = 200;
+/** The options that BullMQ overwrites in the jobs of a scheduler, or does not apply to them. */
+const IGNORED_OPTIONS = "jobId delay repeat repeatJobKey deduplication debounce".split(" ");
 
-/** A call of `upsertJobScheduler`. */
+/** A call of `upsertJobScheduler`, or of `add` with `repeat`. */
 interface Upsert {
   readonly owner: JobOwner;
   readonly queue: StoredQueue;
   readonly input: JobInput & { readonly scheduler: string; readonly repeat: Repeat };
   readonly immediately: boolean;
+  /** How many jobs of the `limit` have been added already. */
+  readonly count: number;
 }
 
-/** Creates or changes a scheduler. Returns the id of its next job. */
-export function upsertScheduler(
+/** The next job of a scheduler, which is stored only once it is due. */
+export interface NextJob {
+  readonly id: string;
+  readonly input: JobInput;
+}
+
+/** Checks the job that a scheduler adds. */
+export function templateOf(name: string, data: unknown, given: JobsOptions): JobInput {
+  if (given.tx) throw unsupported("the option tx of a job template", "Remove it.");
+  const [opts, ignored]: [Record<string, unknown>, Record<string, unknown>] = [{}, {}];
+  for (const [option, value] of Object.entries(given)) {
+    if (!IGNORED_OPTIONS.includes(option)) opts[option] = value;
+    else if (value) ignored[option] = value;
+  }
+  const { timestamp: _onlyOfThisCall, ...input } = newJob(name, data, opts).input;
+  const names = Object.keys(ignored);
+  for (const option of names) warnIgnored(option, "a job template");
+  return names.length > 0 ? { ...input, ignored: pack(ignored) as JobsOptions } : input;
+}
+
+/** Does `upsertJobScheduler`. Does nothing if the scheduler's `count` has reached its `limit`. */
+export async function addScheduler(
   owner: JobOwner,
   scheduler: string,
   given: RepeatOptions,
-  template: JobInput,
-): Promise<string> {
-  return owner.use(async (queue) => {
-    const input = { ...template, scheduler, repeat: repeatOf(given) };
-    checkForStore(queue, template.opts);
-    const immediately = Boolean(given.immediately && given.pattern);
-    for (let tries = 0; tries < TRIES_MAX; tries += 1) {
-      const next = await tryUpsert({ owner, queue, input, immediately });
-      if (next !== undefined) return scheduledJobId(scheduler, next);
-    }
-    throw new ScheduleConflictError(`The scheduler ${scheduler} kept changing. Try again later.`);
-  });
+  { name, data, opts }: JobTemplate,
+  { delay: _onlyForAdd, ...defaults }: JobsOptions,
+): Promise<NextJob | undefined> {
+  const template = templateOf(name ?? scheduler, data, { ...defaults, ...opts });
+  const { key: _key, jobId: _jobId, ...repeat } = repeatOf(given);
+  if (given.immediately && given.startDate) {
+    throw unsupported("immediately with startDate", "Remove one.");
+  }
+  const input = { ...template, scheduler, repeat };
+  const immediately = Boolean(given.immediately && given.pattern);
+  const count = countOf(given);
+  if (count >= (repeat.limit ?? Infinity)) return undefined;
+  return owner.use((queue) => upsertScheduler({ owner, queue, input, immediately, count }));
+}
+
+/** Creates or changes a scheduler. */
+export async function upsertScheduler(upsert: Upsert): Promise<NextJob> {
+  const { queue, input } = upsert;
+  checkForStore(queue, input.opts);
+  for (let tries = 0; tries < TRIES_MAX; tries += 1) {
+    const next = await tryUpsert(upsert);
+    if (next !== undefined) return { id: scheduledJobId(input.scheduler, next), input };
+  }
+  throw new ScheduleConflictError(
+    `The scheduler ${input.scheduler} kept changing. Try again later.`,
+  );
+}
+
+/** Returns whether the scheduler existed. */
+export function removeScheduler({ app, key }: StoredQueue, scheduler: string): Promise<boolean> {
+  return app.schedules.remove(scheduleName(key, String(scheduler)));
 }
 
 /** Returns the time of the next job, or `undefined` if the schedule has changed meanwhile. */
 async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
-  const { queue, input, immediately } = upsert;
+  const { queue, input } = upsert;
   const { schedules } = queue.app;
   const name = scheduleName(queue.key, input.scheduler);
   const before = await schedules.get(name);
   const waiting = before ? await unstartedRuns(upsert, before) : new Map<number, TaskView>();
   const now = systemClock.now();
-  const { every, startDate = 0, limit } = input.repeat;
+  const immediately = upsert.immediately && !(await hasJobOfPeriod(upsert, before, now));
   const isSame = !immediately && isDeepStrictEqual(before?.input, input);
-  const goesOn = before && (every ? every === before.every : isSame);
-  const startsNow = immediately || (every && startDate <= now);
-  const first = startsNow ? [now] : [];
-  const due = (goesOn ? dueRuns(before, waiting, now) : first).slice(0, limit);
-  const origin = goesOn && before.start ? Number(before.start) : Math.max(startDate, now);
-  const { times, next } = await timesOf(queue.app, input.repeat, { now, origin, due });
+  const goesOn = before && !immediately && keepsTimes(input, before);
+  const { every } = input.repeat;
+  const start = startOf(input, now);
+  const first = immediately || (every && start === now) ? [now] : [];
+  const repeat = repeatLeft(upsert, goesOn ? before : undefined);
+  const due = (goesOn ? dueRuns(before, waiting, now) : first).slice(0, repeat.limit);
+  const origin = goesOn && before.start ? Number(before.start) : start;
+  const { times, next } = await timesOf(queue.app, repeat, { now, origin, due });
   const buffered = due.filter((tick) => !(isSame && waiting.has(tick)));
   const isStored =
     before &&
@@ -77,6 +123,47 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   if (!isSame) await queue.removeAll([...waiting.values()]);
   if (buffered.length > 0) await schedules.startBuffered(name);
   return next;
+}
+
+/** When a new `every` first runs. That of a repeatable job runs at the multiples of its period. */
+function startOf({ repeat, repeatable }: Upsert["input"], now: number): number {
+  const { every, startDate = 0 } = repeat;
+  return every && repeatable ? now - (now % every) + every : Math.max(startDate, now);
+}
+
+/** Whether a job of the current period of `every` is kept. BullMQ 5 adds no second one then. */
+async function hasJobOfPeriod(
+  { queue, input }: Upsert,
+  schedule: ScheduleView | undefined,
+  now: number,
+): Promise<boolean> {
+  const { every } = input.repeat;
+  const last = Number(schedule?.runs.at(-1)?.tick ?? 0);
+  if (!every || every !== schedule?.every || last < now - (now % every)) return false;
+  return (await queue.find(scheduledJobId(input.scheduler, last))) !== undefined;
+}
+
+/** Whether the schedule goes on with its times and its due job, or begins anew. */
+function keepsTimes(input: Upsert["input"], schedule: ScheduleView): boolean {
+  if (input.repeat.every) return input.repeat.every === schedule.every;
+  return input.repeatable ? hasRepeat(schedule, input) : isDeepStrictEqual(schedule.input, input);
+}
+
+function hasRepeat(schedule: ScheduleView, { repeat }: JobInput): boolean {
+  return isDeepStrictEqual(jobInputOf(schedule.input).repeat, repeat);
+}
+
+/**
+ * The options with what is left of the `limit`. An upsert counts it anew, but a repeatable job that
+ * is added again keeps its end, unless it has finished.
+ */
+function repeatLeft({ input, count }: Upsert, goingOn: ScheduleView | undefined): Repeat {
+  const { limit, ...unlimited } = input.repeat;
+  if (!limit) return unlimited;
+  if (input.repeatable && goingOn?.nextRun && goingOn.end && hasRepeat(goingOn, input)) {
+    return { ...unlimited, endDate: Number(goingOn.end) };
+  }
+  return { ...unlimited, limit: limit - count };
 }
 
 /** The tasks of the scheduler's jobs that have not started, by their time. */
@@ -105,15 +192,16 @@ function dueRuns(schedule: ScheduleView, waiting: Map<number, TaskView>, now: nu
 
 /** The scheduler of a schedule. */
 export function schedulerOf({ input, fired, nextRun }: ScheduleView): JobSchedulerJson {
-  const { name, data, opts, scheduler = "" } = jobInputOf(input);
-  const repeat: Repeat = Object(input).repeat;
+  const { name, data, opts, ignored, scheduler = "", repeat } = jobInputOf(input);
+  const { key: _key, utc: _utc, jobId, ...listed } = repeat ?? {};
   return {
     key: scheduler,
     name,
-    ...repeat,
+    ...(jobId && { id: jobId }),
+    ...listed,
     iterationCount: fired + 1,
     ...(nextRun && { next: nextRun.getTime() }),
-    template: { data: unpack(data), opts },
+    template: { data: unpack(data), opts: { ...opts, ...ignored } },
   };
 }
 

@@ -2,6 +2,20 @@
 import type { TaskState, TaskView } from "../index.ts";
 import type { JobState, JobsOptions, JobType, KeepJobs, Untyped } from "./types.ts";
 
+/** The options of a scheduler as they were given, with dates in milliseconds. */
+export interface Repeat {
+  readonly pattern?: string;
+  readonly every?: number;
+  readonly tz?: string;
+  readonly utc?: true;
+  readonly limit?: number;
+  readonly startDate?: number;
+  readonly endDate?: number;
+  /** Only a repeatable job has these two. */
+  readonly key?: string;
+  readonly jobId?: string;
+}
+
 /** The input of a job's task. */
 export interface JobInput {
   readonly name: string;
@@ -12,6 +26,12 @@ export interface JobInput {
   readonly timestamp?: number;
   /** The scheduler that has added the job. */
   readonly scheduler?: string;
+  /** The options of that scheduler. compat(data): the first job of one of 0.10 lacks them. */
+  readonly repeat?: Repeat;
+  /** That scheduler is a repeatable job of BullMQ 5. */
+  readonly repeatable?: true;
+  /** The options of its template that have no effect. They are only listed. */
+  readonly ignored?: JobsOptions;
   /** The task carries the queue's rate limit; see `limiter.ts`. */
   readonly limited?: true;
   /** What to add to the task's attempts to get those of the job. */

@@ -96,6 +96,12 @@ export interface JobsOptions extends DefaultJobOptions {
   deduplication?: DeduplicationOptions | undefined;
   /** BullMQ 5's earlier name for `deduplication`. */
   debounce?: DeduplicationOptions | undefined;
+  /** BullMQ 5's repeatable job. Only `queue.add` takes it. */
+  repeat?: RepeatOptions | undefined;
+  /** Has no effect, and needs `repeat`. */
+  repeatJobKey?: string | undefined;
+  /** In the options of a scheduler's job: the time for which it was added. */
+  prevMillis?: number | undefined;
   /** An open SQL transaction. The job is added if and only if it commits. Requires PostgreSQL. */
   tx?: object | undefined;
 }
@@ -115,6 +121,29 @@ export interface RepeatOptions {
   /** The number of jobs, at most 1,000 with `pattern`. */
   limit?: number | undefined;
   immediately?: boolean | undefined;
+  /** Reads `pattern` in UTC, whatever `tz` is. */
+  utc?: boolean | undefined;
+  /** How many jobs of the `limit` have been added already. */
+  count?: number | undefined;
+  /** Only for a repeatable job: its key, instead of a hash of its name and options. */
+  key?: string | undefined;
+  /** Only for a repeatable job: tells it from others with the same name and times. */
+  jobId?: string | undefined;
+  /** Only for a repeatable job: the earlier name for `pattern`. */
+  cron?: string | undefined;
+}
+
+/** A repeatable job of BullMQ 5, or a scheduler in that form. */
+export interface RepeatableJob {
+  key: string;
+  name: string;
+  /** Its `jobId`. */
+  id?: string | null;
+  endDate: number | null;
+  tz: string | null;
+  pattern: string | null;
+  every?: string | null;
+  next?: number;
 }
 
 /** The job that a scheduler adds. */

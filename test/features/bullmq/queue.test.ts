@@ -146,7 +146,6 @@ test("bullmq: it needs a store, one connection for each name, and removal on etc
 test("bullmq: what cannot be honoured is refused by name", async () => {
   const { queue, queueOf } = await open();
   const add = (opts: object) => queue.add("a", 1, opts);
-  await expect(add({ repeat: { every: 1 } })).rejects.toThrow(/repeat.*upsertJobScheduler/);
   await expect(add({ parent: {} })).rejects.toThrow(/parent.*job.ctx.run/);
   await expect(add({ lifo: true })).rejects.toThrow("lifo");
   await expect(add({ group: { id: "a" } })).rejects.toThrow(/group.*BullMQ Pro/);

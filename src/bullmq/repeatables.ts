@@ -1,0 +1,103 @@
+/**
+ * BullMQ 5's option `repeat`. A repeatable job is a scheduler whose id is the key that BullMQ 5
+ * gives it, so the `add` at an application's start finds one that was moved from Redis.
+ */
+import { createHash } from "node:crypto";
+import type { JobOwner } from "./job.ts";
+import { scheduledJobId, scheduleName } from "./names.ts";
+import { unsupported, warn, warnIgnored } from "./refusals.ts";
+import { countOf, repeatOf } from "./repeat.ts";
+import { type NextJob, removeScheduler, templateOf, upsertScheduler } from "./schedulers.ts";
+import type { StoredQueue } from "./stored-queue.ts";
+import type { JobSchedulerJson, JobsOptions, RepeatableJob, RepeatOptions } from "./types.ts";
+
+/** The two keys that a repeatable job may have. */
+interface RepeatKeys {
+  /** What BullMQ stored before 5.10. A job that has this key keeps it. */
+  readonly legacy: string;
+  readonly current: string;
+}
+
+/** BullMQ 5's keys for the job with this name and these options. */
+export function repeatKeysOf(name: string, repeat: RepeatOptions): RepeatKeys {
+  const { key, jobId, endDate, tz, pattern, every } = repeat;
+  const end = endDate && new Date(endDate).getTime();
+  const legacy = `${name}:${jobId || ""}:${end || ""}:${tz || ""}:${pattern || every}`;
+  return { legacy, current: String(key ?? md5(legacy)) };
+}
+
+/** The hash of BullMQ 5's keys. */
+export function md5(text: string): string {
+  return createHash("md5").update(text).digest("hex");
+}
+
+/** Creates or changes a repeatable job. Does nothing if its `count` has reached its `limit`. */
+export async function addRepeatable(
+  owner: JobOwner,
+  name: string,
+  data: unknown,
+  options: JobsOptions,
+): Promise<NextJob | undefined> {
+  const { repeat: _, jobId, prevMillis, repeatJobKey, delay, timestamp, ...opts } = options;
+  for (const option of ["deduplication", "debounce", "tx"] as const) {
+    if (opts[option]) throw unsupported(`${option} with repeat`, "Remove one of these options.");
+  }
+  const given = repeatOptionsOf(options);
+  const repeat = repeatOf(given);
+  const count = countOf(given);
+  const template = templateOf(name, data, opts);
+  if (count >= (repeat.limit ?? Infinity)) return undefined;
+  return owner.use(async (queue) => {
+    const { legacy, current } = repeatKeysOf(name, repeat);
+    const isLegacy = await queue.app.schedules.get(scheduleName(queue.key, legacy));
+    const scheduler = isLegacy ? legacy : current;
+    if (prevMillis && jobId !== scheduledJobId(scheduler, prevMillis)) warnOfSecond(name);
+    const input = { ...template, scheduler, repeat, repeatable: true as const };
+    return upsertScheduler({ owner, queue, input, count, immediately: Boolean(given.immediately) });
+  });
+}
+
+/** The option `repeat` as BullMQ 5 reads it. */
+function repeatOptionsOf({ repeat, jobId, prevMillis, delay }: JobsOptions): RepeatOptions {
+  if (typeof repeat !== "object") return repeat as never;
+  const { cron, ...given } = repeat;
+  given.pattern ??= cron;
+  // With `prevMillis`, these are the options of one of its jobs, and `jobId` is that job's own.
+  if (jobId && !prevMillis) given.jobId = jobId;
+  if (delay && !prevMillis) warnIgnored("delay", "a repeatable job");
+  if (!given.every || !given.startDate) return given;
+  warnIgnored("startDate", "a repeatable job with every");
+  return { ...given, startDate: undefined };
+}
+
+function warnOfSecond(name: string): void {
+  warn(
+    `The job ${name} was added with the options of a scheduler's job. As in BullMQ 5, it is a ` +
+      "repeatable job of its own. To run it once, leave out repeat and jobId.",
+  );
+}
+
+/** Removes the repeatable job that these options would add. Returns whether it existed. */
+export async function removeRepeatable(
+  queue: StoredQueue,
+  name: string,
+  repeat: RepeatOptions,
+): Promise<boolean> {
+  const { legacy, current } = repeatKeysOf(name, repeat);
+  return (await removeScheduler(queue, legacy)) || removeScheduler(queue, current);
+}
+
+/** A scheduler, as `getRepeatableJobs` lists it. */
+export function repeatableOf(scheduler: JobSchedulerJson): RepeatableJob {
+  const { key, name, id, endDate, tz, pattern, every, next } = scheduler;
+  return {
+    key,
+    name,
+    ...(id && { id }),
+    endDate: endDate ?? null,
+    tz: tz || null,
+    pattern: pattern || null,
+    every: every ? String(every) : null,
+    ...(next && { next }),
+  };
+}
