@@ -13,7 +13,7 @@ import type { JobSchedulerJson, JobsOptions, RepeatableJob, RepeatOptions } from
 
 /** The two keys that a repeatable job may have. */
 interface RepeatKeys {
-  /** What BullMQ stored before 5.10. A job that has this key keeps it. */
+  /** What earlier versions of BullMQ stored. A job that has this key keeps it. */
   readonly legacy: string;
   readonly current: string;
 }
@@ -23,20 +23,19 @@ export function repeatKeysOf(name: string, repeat: RepeatOptions): RepeatKeys {
   const { key, jobId, endDate, tz, pattern, every } = repeat;
   const end = endDate && new Date(endDate).getTime();
   const legacy = `${name}:${jobId || ""}:${end || ""}:${tz || ""}:${pattern || every}`;
-  return { legacy, current: String(key ?? md5(legacy)) };
+  return { legacy, current: String(key ?? createHash("md5").update(legacy).digest("hex")) };
 }
 
-/** The hash of BullMQ 5's keys. */
-export function md5(text: string): string {
-  return createHash("md5").update(text).digest("hex");
-}
-
-/** Creates or changes a repeatable job. Does nothing if its `count` has reached its `limit`. */
+/**
+ * Creates or changes a repeatable job. Does nothing if its `count` has reached its `limit`.
+ * `movedKey` is the key that it had in Redis.
+ */
 export async function addRepeatable(
   owner: JobOwner,
   name: string,
   data: unknown,
   options: JobsOptions,
+  movedKey?: string,
 ): Promise<NextJob | undefined> {
   const { repeat: _, jobId, prevMillis, repeatJobKey, delay, timestamp, ...opts } = options;
   for (const option of ["deduplication", "debounce", "tx"] as const) {
@@ -48,13 +47,15 @@ export async function addRepeatable(
   const template = templateOf(name, data, opts);
   if (count >= (repeat.limit ?? Infinity)) return undefined;
   return owner.use(async (queue) => {
-    const { legacy, current } = repeatKeysOf(name, repeat);
-    const isLegacy = await queue.app.schedules.get(scheduleName(queue.key, legacy));
-    const scheduler = isLegacy ? legacy : current;
+    const scheduler = movedKey ?? (await keyIn(queue, repeatKeysOf(name, repeat)));
     if (prevMillis && jobId !== scheduledJobId(scheduler, prevMillis)) warnOfSecond(name);
     const input = { ...template, scheduler, repeat, repeatable: true as const };
     return upsertScheduler({ owner, queue, input, count, immediately: Boolean(given.immediately) });
   });
+}
+
+async function keyIn({ app, key }: StoredQueue, { legacy, current }: RepeatKeys): Promise<string> {
+  return (await app.schedules.get(scheduleName(key, legacy))) ? legacy : current;
 }
 
 /** The option `repeat` as BullMQ 5 reads it. */

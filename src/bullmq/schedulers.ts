@@ -78,7 +78,9 @@ export async function upsertScheduler(upsert: Upsert): Promise<NextJob> {
   checkForStore(queue, input.opts);
   for (let tries = 0; tries < TRIES_MAX; tries += 1) {
     const next = await tryUpsert(upsert);
-    if (next !== undefined) return { id: scheduledJobId(input.scheduler, next), input };
+    if (next === undefined) continue;
+    const repeat = { ...input.repeat, count: upsert.count + 1 };
+    return { id: scheduledJobId(input.scheduler, next), input: { ...input, repeat } };
   }
   throw new ScheduleConflictError(
     `The scheduler ${input.scheduler} kept changing. Try again later.`,
