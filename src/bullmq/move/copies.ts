@@ -1,7 +1,9 @@
 /** Copies jobs and schedulers to a queue of either side. A second copy changes nothing. */
 import { isDeepStrictEqual } from "node:util";
 import { systemClock } from "../../base/time/clock.ts";
-import type { Queue } from "../queue.ts";
+import { scheduledJobId } from "../names.ts";
+import { Queue } from "../queue.ts";
+import { addRepeatable, repeatKeysOf } from "../repeatables.ts";
 import type { MovedJob, MovedScheduler, Side } from "./side.ts";
 
 /** Adds a job with its id and its due time. */
@@ -33,16 +35,26 @@ export async function copyJob(to: Side, job: MovedJob): Promise<void> {
   if (holder !== "copy") await addMoved(to.queue, job);
 }
 
-/** Throws if another scheduler with jobs to come has the key there. */
+/** Throws if the scheduler cannot be there, or if another with jobs to come has its key. */
 export async function requireFreeKey(
-  { queue, place }: Side,
+  { queue, place, takesRepeatables }: Side,
   key: string,
-  { repeat, template }: MovedScheduler,
+  { isRepeatable, repeat, template }: MovedScheduler,
 ): Promise<void> {
+  if (isRepeatable && !takesRepeatables) {
+    throw new Error(
+      `It is the repeatable job ${template.name}, which BullMQ 6 lacks. Move it with BullMQ 5, ` +
+        `or call queue.removeRepeatableByKey(${JSON.stringify(key)}).`,
+    );
+  }
   const held = await queue.getJobScheduler(key);
   if (!held?.next) return;
-  const theirs = [held.name, held.pattern, held.every, held.template?.data ?? {}];
-  const ours = [template.name, repeat.pattern, repeat.every, template.data ?? {}];
+  // Redis has the data of a repeatable job only in its next job.
+  const next = isRepeatable ? await queue.getJob(scheduledJobId(key, held.next)) : undefined;
+  const data = held.template?.data ?? next?.data ?? (isRepeatable ? template.data : {});
+  const theirs = [held.name, held.pattern, held.every, data ?? {}];
+  const every = Number(repeat.every) || undefined;
+  const ours = [template.name, repeat.pattern || undefined, every, template.data ?? {}];
   if (isDeepStrictEqual(theirs, ours)) return;
   throw new Error(`Another scheduler has its key in ${place}. Remove one of the two.`);
 }
@@ -55,5 +67,23 @@ export async function copyScheduler(
 ): Promise<void> {
   // An upsert would keep the times of an earlier one with the same interval.
   await queue.removeJobScheduler(key);
-  await queue.upsertJobScheduler(key, moved.repeat, moved.template);
+  await addMovedScheduler(queue, key, moved);
+}
+
+/** Adds a scheduler or a repeatable job with its key. */
+export async function addMovedScheduler(
+  queue: Queue,
+  key: string,
+  { isRepeatable, repeat, template }: MovedScheduler,
+): Promise<void> {
+  const { name = "", data, opts } = template;
+  if (!isRepeatable) await queue.upsertJobScheduler(key, repeat, template);
+  else if (queue instanceof Queue) await addRepeatable(queue, name, data, { ...opts, repeat }, key);
+  else {
+    const isDerived = repeatKeysOf(name, repeat).current === key;
+    await (queue as Queue).add(name, data, {
+      ...opts,
+      repeat: isDerived ? repeat : { ...repeat, key },
+    });
+  }
 }

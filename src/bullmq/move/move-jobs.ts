@@ -204,6 +204,8 @@ async function copy({ from, to, contents, defaults }: QueueMove): Promise<MoveRe
 }
 
 async function remove({ from: { queue }, contents }: QueueMove): Promise<void> {
+  // Without its scheduler, such a job would be moved by itself after an interruption.
+  for (const id of contents.replaced) await queue.remove(id);
   // BullMQ does not remove the next job of a scheduler that exists.
   for (const key of contents.schedulers.keys()) await queue.removeJobScheduler(key);
   // Redis searches its list from the newest job.

@@ -3,16 +3,18 @@
  * or differ between its versions 5 and 6.
  */
 import { systemClock } from "../../base/time/clock.ts";
+import type { Job } from "../job.ts";
+import { scheduledJobId, scheduledTimeOf } from "../names.ts";
 import type { Queue } from "../queue.ts";
-import type { JobSchedulerJson, RepeatOptions, Untyped } from "../types.ts";
+import type { Untyped } from "../types.ts";
 import {
-  type Contents,
-  carriedOptions,
-  type MovedJob,
-  type MovedScheduler,
-  movedJob,
-  type Side,
-} from "./side.ts";
+  isRepeatableKey,
+  keyOf,
+  movedRepeatable,
+  movedScheduler,
+  repeatIn,
+} from "./redis-schedulers.ts";
+import { type Contents, emptyContents, type MovedJob, movedJob, type Side } from "./side.ts";
 
 /** The score of a delayed job is its time, multiplied by this, plus a counter. */
 const SCORES_PER_MS = 4_096;
@@ -29,6 +31,11 @@ export class RedisSide implements Side {
     this.place = `Redis with the prefix ${queue.opts.prefix}`;
     this.queue = queue;
     this.#redis = redis;
+  }
+
+  /** BullMQ 6 has no repeatable jobs. */
+  get takesRepeatables(): boolean {
+    return "getRepeatableJobs" in this.queue;
   }
 
   async exists(): Promise<boolean> {
@@ -61,28 +68,42 @@ export class RedisSide implements Side {
     const list = async (key: string): Promise<string[]> =>
       (await this.#redis.lrange(this.#key(key), 0, -1)).reverse();
     const ids = [await list("paused"), await list("wait"), await this.#members("prioritized")];
-    const { jobs, schedulers }: Contents = { jobs: new Map(), schedulers: new Map() };
+    const { jobs, schedulers, replaced } = emptyContents();
     for (const id of [...ids.flat(), ...dueTimes.keys()]) {
       jobs.set(id, () => this.#job(id, dueTimes.get(id) ?? 0));
     }
-    for (const [key, next] of await this.#scores("repeat", 1)) {
-      const id = `repeat:${key}:${next}`;
-      // Only a scheduler counts its iterations.
-      if (!(await this.#redis.hexists(this.#key(`repeat:${key}`), "ic"))) {
-        schedulers.set(key, () => this.#repeatable(key));
-        continue;
-      }
-      // A scheduler goes on when its next job starts. Without such a job, it has finished.
-      const job = jobs.has(id) ? await this.queue.getJob(id) : undefined;
-      const scheduler = job?.attemptsStarted === 0 && (await this.queue.getJobScheduler(key));
-      if (!job || !scheduler) continue;
-      const isAhead = next > systemClock.now() && next <= (scheduler.endDate ?? next);
-      const addsNext = isAhead && dueTimes.get(id) !== undefined;
+    const times = await this.#scores("repeat", 1);
+    for (const [key, job] of await this.#nextJobs([...jobs.keys()])) {
+      const id = String(job.id);
+      const next = scheduledTimeOf(id);
+      const listed = times.get(key);
+      // The job's scheduler has been removed, or has finished.
+      if (listed === undefined || next < listed) continue;
+      const end = new Date(repeatIn(job).endDate || next).getTime();
+      const addsNext = next > systemClock.now() && next <= end && dueTimes.has(id);
+      // A scheduler counts its iterations from the start.
+      const isCounted = await this.#redis.hexists(this.#key(`repeat:${key}`), "ic");
+      const scheduler =
+        isCounted && !isRepeatableKey(key, job) && (await this.queue.getJobScheduler(key));
+      const found = { job, next, addsNext };
+      const moved = scheduler ? movedScheduler(scheduler, found) : movedRepeatable(key, found);
       if (addsNext) jobs.delete(id);
-      const moved = movedScheduler({ ...scheduler, next }, Object(job.opts).repeat, addsNext);
+      if (addsNext && id !== scheduledJobId(key, listed)) replaced.push(id);
       schedulers.set(key, async () => moved);
     }
-    return { jobs, schedulers };
+    return { jobs, schedulers, replaced };
+  }
+
+  /** The latest job of each scheduler and repeatable job that has not started, by its key. */
+  async #nextJobs(ids: readonly string[]): Promise<Map<string, Job>> {
+    const scheduled = ids.filter((id) => /^repeat:.*:\d+$/s.test(id));
+    scheduled.sort((one, other) => scheduledTimeOf(one) - scheduledTimeOf(other));
+    const jobs = new Map<string, Job>();
+    for (const id of scheduled) {
+      const job = await this.queue.getJob(id);
+      if (job?.opts.repeat && !job.attemptsStarted && !job.attemptsMade) jobs.set(keyOf(job), job);
+    }
+    return jobs;
   }
 
   async #job(id: string, dueAt: number): Promise<MovedJob | undefined> {
@@ -93,16 +114,14 @@ export class RedisSide implements Side {
     if (parentKey || (await this.#redis.exists(...flowKeys)) > 0) {
       throw new Error(`It belongs to a flow, which etask/bullmq lacks. ${FINISH}`);
     }
+    if (job.opts.repeat && !job.repeatJobKey && this.takesRepeatables && isUnlisted(job)) {
+      throw new Error(
+        "It repeats without being listed, as after addBulk with repeat. Remove it, and add it " +
+          "with queue.add.",
+      );
+    }
     if (deferredFailure) throw new Error(`It is about to fail: ${deferredFailure}. ${FINISH}`);
     return movedJob(job, id, dueAt);
-  }
-
-  async #repeatable(key: string): Promise<MovedScheduler> {
-    const name = (await this.#redis.hget(this.#key(`repeat:${key}`), "name")) ?? key;
-    throw new Error(
-      `It is the repeatable job ${name} of BullMQ 5, which cannot be moved. On BullMQ 5, add it ` +
-        `with upsertJobScheduler, and call queue.removeRepeatableByKey(${JSON.stringify(key)}).`,
-    );
   }
 
   #key(suffix: string): string {
@@ -124,28 +143,7 @@ export class RedisSide implements Side {
   }
 }
 
-/**
- * `given` is `opts.repeat` of the scheduler's next job. Unless the scheduler `addsNext`, that job
- * is moved by itself, and the scheduler goes on after it.
- */
-function movedScheduler(
-  scheduler: JobSchedulerJson & { next: number },
-  given: RepeatOptions & { count?: number; offset?: number } = {},
-  addsNext = true,
-): MovedScheduler | undefined {
-  const { name, template, next, pattern, every, tz, endDate } = scheduler;
-  // Options that the layer lacks stay in `others`, and are refused.
-  const { count = 1, offset: _inNext, immediately: _done, ...others } = given;
-  const limit = scheduler.limit && scheduler.limit - count + (addsNext ? 1 : 0);
-  const now = systemClock.now();
-  if (Number(limit) < 1 || Number(endDate) < now) return undefined;
-  let { startDate } = scheduler;
-  if (every && addsNext) startDate = next;
-  else if (every) startDate = next + every * (Math.floor(Math.max(0, now - next) / every) + 1);
-  else if (!addsNext) startDate = next;
-  return {
-    repeat: { ...others, pattern, every, tz, startDate, endDate, limit },
-    template: { name, data: template?.data, opts: carriedOptions(template?.opts) },
-    ...(addsNext && { next }),
-  };
+/** BullMQ 5 repeats a job whose `repeat` did not come through `add`, but under no key. */
+function isUnlisted({ id = "", attemptsStarted }: Job): boolean {
+  return attemptsStarted === 0 && !/^repeat:[^:]/.test(id);
 }

@@ -4,7 +4,7 @@ import { type App, type AppOptions, createApp } from "../../index.ts";
 import { isEtcd } from "../apps.ts";
 import { requireRemoval } from "../job-options.ts";
 import { Queue } from "../queue.ts";
-import { addMoved } from "./copies.ts";
+import { addMoved, addMovedScheduler } from "./copies.ts";
 import type { MovedJob, MovedScheduler } from "./side.ts";
 
 /** The store is replaced after so many uses, because it keeps all that it was given. */
@@ -28,10 +28,11 @@ export class Rehearsal implements AsyncDisposable {
     await addMoved(await this.#queue(), job);
   }
 
-  async scheduler(key: string, { repeat, template, next = 0 }: MovedScheduler): Promise<void> {
+  async scheduler(key: string, moved: MovedScheduler): Promise<void> {
+    const { template, next = 0 } = moved;
     if (this.#isEtcd) requireRemoval(template.opts ?? {});
     const queue = await this.#queue();
-    await queue.upsertJobScheduler(key, repeat, template);
+    await addMovedScheduler(queue, key, moved);
     const ours = (await queue.getJobScheduler(key))?.next ?? next;
     await queue.removeJobScheduler(key);
     if (ours === next || next <= systemClock.now()) return;

@@ -14,6 +14,8 @@ export interface MovedJob {
 
 /** A scheduler with jobs to come, as it is upserted on the other side. */
 export interface MovedScheduler {
+  /** It is a repeatable job of BullMQ 5, which is added with the option `repeat`. */
+  readonly isRepeatable?: true;
   readonly repeat: RepeatOptions;
   readonly template: JobTemplate;
   /** When its next job is due, if that is known. */
@@ -26,6 +28,13 @@ export interface Contents {
   readonly jobs: Map<string, () => Promise<MovedJob | undefined>>;
   /** By key. `undefined` stands for one whose last job is among `jobs`. */
   readonly schedulers: Map<string, () => Promise<MovedScheduler | undefined>>;
+  /** Next jobs that the moved schedulers add again, and that `removeJobScheduler` would leave. */
+  readonly replaced: string[];
+}
+
+/** The contents of an empty queue, to be filled. */
+export function emptyContents(): Contents {
+  return { jobs: new Map(), schedulers: new Map(), replaced: [] };
 }
 
 /** One queue, in Redis or in etask's store. */
@@ -33,6 +42,7 @@ export interface Side {
   /** Its place, as messages name it. */
   readonly place: string;
   readonly queue: Queue;
+  readonly takesRepeatables: boolean;
   /** Whether the queue has been used there. */
   exists(): Promise<boolean>;
   workerCount(): Promise<number>;
@@ -42,11 +52,17 @@ export interface Side {
 }
 
 /**
- * The options of a job or template, without those that only say where it came from. Unknown ones
- * stay, so that they are refused.
+ * The options of a job, without those that only say where it came from. Unknown ones stay, so that
+ * they are kept or refused as in `add`.
  */
 export function carriedOptions(opts: Untyped = {}): JobsOptions {
-  const { jobId, delay, timestamp, repeat, repeatJobKey, prevMillis, telemetry, ...rest } = opts;
+  const { jobId, delay, repeat, repeatJobKey, ...rest } = carriedTemplateOptions(opts);
+  return rest;
+}
+
+/** The options of a template. BullMQ 6 refuses `debounce`, which a job has as `deduplication`. */
+export function carriedTemplateOptions(opts: Untyped = {}): JobsOptions {
+  const { timestamp, prevMillis, telemetry, debounce, ...rest } = opts;
   return rest;
 }
 

@@ -1,14 +1,16 @@
 /** A queue of `etask/bullmq`. */
 import type { App, ScheduleView, TaskView } from "../../index.ts";
+import { runsLeft } from "../iterations.ts";
 import { cronOf } from "../patterns.ts";
 import type { Queue } from "../queue.ts";
-import { localTimeZone, PATTERN_LIMIT_MAX } from "../repeat.ts";
+import { localTimeZone } from "../repeat.ts";
 import { schedulerOf, schedulesOf } from "../schedulers.ts";
 import { jobInputOf, stateOf } from "../stored-job.ts";
 import type { StoredQueue } from "../stored-queue.ts";
 import {
   type Contents,
-  carriedOptions,
+  carriedTemplateOptions,
+  emptyContents,
   type MovedJob,
   type MovedScheduler,
   movedJob,
@@ -25,6 +27,7 @@ const RESERVED_ID = new RegExp(`:|^(\\d+|${BULLMQ_KEYS})$`);
 /** `stored` is the open form of `queue`. */
 export class StoreSide implements Side {
   readonly place = "etask's store";
+  readonly takesRepeatables = true;
   readonly queue: Queue;
   readonly #stored: StoredQueue;
 
@@ -61,14 +64,14 @@ export class StoreSide implements Side {
       }
       cursor = page.cursor;
     } while (cursor);
-    const { jobs, schedulers }: Contents = { jobs: new Map(), schedulers: new Map() };
+    const { jobs, schedulers, replaced } = emptyContents();
     found.sort((one, other) => one.order - other.order);
     for (const { id, dueAt } of found) jobs.set(id, () => this.#job(id, dueAt));
     for (const schedule of await schedulesOf(this.#stored)) {
       if (!schedule.nextRun && !schedule.paused) continue;
       schedulers.set(schedulerOf(schedule).key, () => movedScheduler(app, schedule));
     }
-    return { jobs, schedulers };
+    return { jobs, schedulers, replaced };
   }
 
   async #job(id: string, dueAt: number): Promise<MovedJob | undefined> {
@@ -94,17 +97,20 @@ async function movedScheduler(app: App, schedule: ScheduleView): Promise<MovedSc
   }
   const { name, template, next, pattern, every, endDate, ...given } = schedulerOf(schedule);
   if (pattern) cronOf(pattern);
-  const { timeZone } = schedule;
-  const tz = given.tz ?? (timeZone === localTimeZone() ? undefined : timeZone);
+  const job = { name, data: template?.data, opts: carriedTemplateOptions(template?.opts) };
   const limit = given.limit && (await runsLeft(app, schedule));
+  const { repeat, repeatable } = jobInputOf(schedule.input);
+  if (repeatable) {
+    // Its options stay as they are, because its key is made of them.
+    const count = limit && Number(given.limit) - limit;
+    return { isRepeatable: true, repeat: { ...repeat, count }, template: job };
+  }
+  // BullMQ 6 does not read `utc`.
+  const { timeZone } = schedule;
+  const isLocal = timeZone === localTimeZone() && !repeat?.utc;
+  const tz = isLocal ? given.tz : (timeZone ?? given.tz);
   return {
     repeat: { pattern, every, tz, endDate, limit, startDate: every ? next : given.startDate },
-    template: { name, data: template?.data, opts: carriedOptions(template?.opts) },
+    template: job,
   };
-}
-
-/** The number of jobs that a schedule with an end has yet to add. */
-async function runsLeft(app: App, { name, every, nextRun, end }: ScheduleView): Promise<number> {
-  if (every) return Math.floor((Number(end) - Number(nextRun)) / every) + 1;
-  return Math.max(1, (await app.schedules.preview(name, PATTERN_LIMIT_MAX)).length);
 }

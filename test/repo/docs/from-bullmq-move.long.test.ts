@@ -11,6 +11,7 @@ import {
   work,
 } from "./from-bullmq-programs.ts";
 import { blockWith, evaluating, projectForFile, startRedis } from "./from-bullmq-project.ts";
+import { FILL_REPEATABLES, startOn } from "./from-bullmq-repeatables.ts";
 
 const HOUR = 3_600_000;
 
@@ -70,6 +71,68 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
     expect((await evaluate(work(116))).split("\n")).toContain(expected);
   });
 
+  test("moves repeatable jobs, which the application's next start does not double", async () => {
+    const { evaluate, move, refusal } = await setUp();
+    const start = async (library: string, adds: boolean) =>
+      JSON.parse(await evaluate(startOn(library, adds)));
+    await evaluate(FILL_REPEATABLES);
+    const before = await start("bullmq5", false);
+    expect(before.repeatables).toHaveLength(7);
+    expect(before.repeatables).toContainEqual(
+      expect.objectContaining({ key: "legacy:old:::0 7 1 1 *", data: { of: "legacy" } }),
+    );
+    expect(before.repeatables).toContainEqual(expect.objectContaining({ name: "used", left: 4 }));
+    expect(before.jobs).toEqual([{ name: "due", data: { of: "due" }, own: 1 }]);
+
+    expect(await move("to-etask cron")).toMatch(/cron\W+1\W+7/);
+    expect(await start("bullmq5", false)).toEqual({ repeatables: [], jobs: [] });
+    expect(await start("etask", false)).toEqual(before);
+    expect(await start("etask", true)).toEqual(before);
+
+    if (peer === "bullmq") {
+      const said = await refusal("to-redis cron");
+      expect(said.match(/^- .*It is the repeatable job \w+, which BullMQ 6/gm)).toHaveLength(7);
+      expect(await start("etask", false)).toEqual(before);
+      return;
+    }
+    await move("to-redis cron");
+    expect(await start("etask", false)).toEqual({ repeatables: [], jobs: [] });
+    expect(await start("bullmq5", true)).toEqual(before);
+    await move("to-etask cron");
+    expect(await start("etask", true)).toEqual(before);
+  });
+
+  test("carries the options that BullMQ ignores", async () => {
+    const { evaluate, move } = await setUp();
+    const opts = { jobId: "x", delay: 5, deduplication: { id: "d" }, own: 1 };
+    await evaluate(
+      program(`
+        await open("mail").add("send", 1, { jobId: "a", own: 1 });
+        await open("mail").upsertJobScheduler("s", { pattern: "0 9 1 1 *" }, { opts: ${JSON.stringify(opts)} });
+      `),
+    );
+    for (const [direction, library] of Object.entries({ etask: "etask", redis: "bullmq" })) {
+      await move(`to-${direction} mail`);
+      const said = await evaluate(
+        program(`
+          const mail = open("mail", ${library});
+          const [job, { template }] = [await mail.getJob("a"), await mail.getJobScheduler("s")];
+          console.log(JSON.stringify([job.opts.own, template.opts]));
+        `),
+      );
+      expect(JSON.parse(said)).toEqual([1, opts]);
+    }
+  });
+
+  test("a job of addBulk with repeat moves only if BullMQ would run it once", async () => {
+    const { evaluate, move, refusal } = await setUp();
+    await evaluate(
+      program(`await open("mail").addBulk([{ name: "a", opts: { repeat: { every: HOUR } } }]);`),
+    );
+    if (peer === "bullmq") expect(await move("to-etask mail")).toMatch(/mail\W+1\W+0/);
+    else expect(await refusal("to-etask mail")).toContain("job 1: It repeats without being listed");
+  });
+
   test("names all that it cannot move, and changes nothing in any queue", async () => {
     const { evaluate, refusal } = await setUp();
     await evaluate(FILL_REFUSED);
@@ -86,7 +149,7 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
         /bad, scheduler fast: every must be/,
         /bad, scheduler large: .*at most 16384/,
         /bad, scheduler local: .*Set TZ/,
-        /bad, scheduler nightly: It is the repeatable job backup/,
+        /bad, scheduler nightly: .*lifo/,
         /bad, scheduler taken: Another scheduler/,
         /bad: It has a global concurrency/,
         /bad: It has a global rate limit/,
@@ -98,9 +161,9 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
     expect(await evaluate(SNAPSHOT)).toBe(before);
 
     const calls = said.match(/queue\.remove\w+\(.*?\)/g) ?? [];
-    expect(calls).toHaveLength(3);
+    expect(calls).toHaveLength(2);
     await evaluate(program(`const queue = open("bad", bullmq5); await ${calls.join("; await ")};`));
-    expect(await refusal("to-etask bad")).not.toMatch(/global|repeatable/);
+    expect(await refusal("to-etask bad")).not.toMatch(/global/);
   });
 
   test("refuses a wrong prefix, and workers on either side, but not in another database", async () => {

@@ -139,7 +139,7 @@ export const FILL_REFUSED = program(`
   await runNext("bad");
   await flows.add(node("parent", [node("child")]));
   await flows.close();
-  await old.add("backup", { database: 7 }, { repeat: { pattern: "0 3 * * *", key: "nightly" } });
+  await old.add("backup", { database: 7 }, { repeat: { every: HOUR, key: "nightly" }, lifo: true });
   await bad.add("send", 1, { jobId: "last", lifo: true });
   await bad.add("send", "x".repeat(9 * 2 ** 20), { jobId: "large" });
   await bad.add("send", 1, { jobId: "taken" });
@@ -161,7 +161,10 @@ export const SNAPSHOT = program(`
   const hash = createHash("sha256");
   for (const key of (await connection.keys("*")).sort()) {
     // Locks and the time of the last check for stalled jobs expire.
-    if ((await connection.pttl(key)) === -1) hash.update(key).update(await connection.dumpBuffer(key));
+    if ((await connection.pttl(key)) !== -1) continue;
+    // A read may change the order of a hash's fields.
+    const fields = (await connection.type(key)) === "hash" && Object.entries(await connection.hgetall(key));
+    hash.update(key).update(fields ? JSON.stringify(fields.sort()) : await connection.dumpBuffer(key));
   }
   const jobs = await Promise.all(["good", "bad"].map((name) => open(name, etask).getJobs()));
   console.log(hash.digest("hex"), jobs.flat().map(({ id }) => id).join());
