@@ -3,7 +3,7 @@ import { systemClock } from "../base/time/clock.ts";
 import type { App, ScheduleSettings, ScheduleView } from "../index.ts";
 import { cronOf } from "./patterns.ts";
 import { invalid, refuseUnknown } from "./refusals.ts";
-import { pack, type Repeat } from "./stored-job.ts";
+import { pack, type StoredRepeat } from "./stored-job.ts";
 import type { RepeatOptions } from "./types.ts";
 
 const OPTIONS = "pattern every tz utc startDate endDate limit count immediately key jobId";
@@ -12,7 +12,7 @@ const OPTIONS = "pattern every tz utc startDate endDate limit count immediately 
 export const PATTERN_LIMIT_MAX = 1_000;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
-export function repeatOf(given: RepeatOptions): Repeat {
+export function repeatOf(given: RepeatOptions): StoredRepeat {
   refuseUnknown("a scheduler", given, OPTIONS);
   const { pattern, tz, limit, startDate, endDate, key, jobId } = given;
   if (!pattern === !given.every)
@@ -33,11 +33,11 @@ export function repeatOf(given: RepeatOptions): Repeat {
   const dates = { startDate: msOf("startDate", startDate), endDate: msOf("endDate", endDate) };
   if (Number(dates.endDate) < systemClock.now()) throw invalid("endDate", "in the future", endDate);
   const utc = given.utc ? true : undefined;
-  return pack({ pattern, every, tz, utc, limit, ...dates, key, jobId }) as Repeat;
+  return pack({ pattern, every, tz, utc, limit, ...dates, key, jobId }) as StoredRepeat;
 }
 
 /** How many jobs of the `limit` have been added already. */
-export function countOf({ count }: RepeatOptions): number {
+export function usedCountOf({ count }: RepeatOptions): number {
   if (!count) return 0;
   if (Number.isInteger(count) && count > 0) return count;
   throw invalid("count", "an integer from 0", count);
@@ -61,7 +61,7 @@ interface Standing {
 /** The times of a schedule, unless no job is left, and the time of the next job. */
 export async function timesOf(
   app: App,
-  repeat: Repeat,
+  repeat: StoredRepeat,
   { now, origin, due }: Standing,
 ): Promise<{ times?: ScheduleSettings; next: number }> {
   const { every, limit, endDate = Infinity } = repeat;
@@ -86,7 +86,7 @@ export function localTimeZone(): string {
   return Intl.DateTimeFormat().resolvedOptions().timeZone;
 }
 
-function patternTimes({ pattern = "", tz, utc, startDate }: Repeat): ScheduleSettings {
+function patternTimes({ pattern = "", tz, utc, startDate }: StoredRepeat): ScheduleSettings {
   const timeZone = utc ? "UTC" : tz || localTimeZone();
   // In BullMQ, a pattern first runs after `startDate`, not at it.
   return { cron: cronOf(pattern), timeZone, ...(startDate && { start: new Date(startDate + 1) }) };

@@ -6,14 +6,14 @@ import { createHash } from "node:crypto";
 import type { JobOwner } from "./job.ts";
 import { scheduledJobId, scheduleName } from "./names.ts";
 import { unsupported, warn, warnIgnored } from "./refusals.ts";
-import { countOf, repeatOf } from "./repeat.ts";
-import { type NextJob, removeScheduler, templateOf, upsertScheduler } from "./schedulers.ts";
+import { repeatOf, usedCountOf } from "./repeat.ts";
+import { type NextJob, removeScheduler, templateInputOf, upsertScheduler } from "./schedulers.ts";
 import type { StoredQueue } from "./stored-queue.ts";
 import type { JobSchedulerJson, JobsOptions, RepeatableJob, RepeatOptions } from "./types.ts";
 
 /** The two keys that a repeatable job may have. */
 interface RepeatKeys {
-  /** What earlier versions of BullMQ stored. A job that has this key keeps it. */
+  /** What BullMQ 4 stored. A job that has this key keeps it. */
   readonly legacy: string;
   readonly current: string;
 }
@@ -43,8 +43,8 @@ export async function addRepeatable(
   }
   const given = repeatOptionsOf(options);
   const repeat = repeatOf(given);
-  const count = countOf(given);
-  const template = templateOf(name, data, opts);
+  const count = usedCountOf(given);
+  const template = templateInputOf(name, data, opts);
   if (count >= (repeat.limit ?? Infinity)) return undefined;
   return owner.use(async (queue) => {
     const scheduler = movedKey ?? (await keyIn(queue, repeatKeysOf(name, repeat)));

@@ -13,8 +13,8 @@ import { type JobOwner, jobOf } from "./job.ts";
 import { settingsOf } from "./job-options.ts";
 import { scheduledJobId, scheduleName } from "./names.ts";
 import { unsupported, warnIgnored } from "./refusals.ts";
-import { countOf, hasTimes, repeatOf, timesOf } from "./repeat.ts";
-import { type JobInput, jobInputOf, pack, type Repeat, unpack } from "./stored-job.ts";
+import { hasTimes, repeatOf, timesOf, usedCountOf } from "./repeat.ts";
+import { type JobInput, jobInputOf, pack, type StoredRepeat, unpack } from "./stored-job.ts";
 import type { StoredQueue } from "./stored-queue.ts";
 import type { JobSchedulerJson, JobsOptions, JobTemplate, RepeatOptions } from "./types.ts";
 
@@ -26,7 +26,7 @@ const IGNORED_OPTIONS = "jobId delay repeat repeatJobKey deduplication debounce"
 interface Upsert {
   readonly owner: JobOwner;
   readonly queue: StoredQueue;
-  readonly input: JobInput & { readonly scheduler: string; readonly repeat: Repeat };
+  readonly input: JobInput & { readonly scheduler: string; readonly repeat: StoredRepeat };
   readonly immediately: boolean;
   /** How many jobs of the `limit` have been added already. */
   readonly count: number;
@@ -39,7 +39,7 @@ export interface NextJob {
 }
 
 /** Checks the job that a scheduler adds. */
-export function templateOf(name: string, data: unknown, given: JobsOptions): JobInput {
+export function templateInputOf(name: string, data: unknown, given: JobsOptions): JobInput {
   if (given.tx) throw unsupported("the option tx of a job template", "Remove it.");
   const [opts, ignored]: [Record<string, unknown>, Record<string, unknown>] = [{}, {}];
   for (const [option, value] of Object.entries(given)) {
@@ -60,14 +60,14 @@ export async function addScheduler(
   { name, data, opts }: JobTemplate,
   { delay: _onlyForAdd, ...defaults }: JobsOptions,
 ): Promise<NextJob | undefined> {
-  const template = templateOf(name ?? scheduler, data, { ...defaults, ...opts });
+  const template = templateInputOf(name ?? scheduler, data, { ...defaults, ...opts });
   const { key: _key, jobId: _jobId, ...repeat } = repeatOf(given);
   if (given.immediately && given.startDate) {
     throw unsupported("immediately with startDate", "Remove one.");
   }
   const input = { ...template, scheduler, repeat };
   const immediately = Boolean(given.immediately && given.pattern);
-  const count = countOf(given);
+  const count = usedCountOf(given);
   if (count >= (repeat.limit ?? Infinity)) return undefined;
   return owner.use((queue) => upsertScheduler({ owner, queue, input, immediately, count }));
 }
@@ -159,7 +159,7 @@ function hasRepeat(schedule: ScheduleView, { repeat }: JobInput): boolean {
  * The options with what is left of the `limit`. An upsert counts it anew, but a repeatable job that
  * is added again keeps its end, unless it has finished.
  */
-function repeatLeft({ input, count }: Upsert, goingOn: ScheduleView | undefined): Repeat {
+function repeatLeft({ input, count }: Upsert, goingOn: ScheduleView | undefined): StoredRepeat {
   const { limit, ...unlimited } = input.repeat;
   if (!limit) return unlimited;
   if (input.repeatable && goingOn?.nextRun && goingOn.end && hasRepeat(goingOn, input)) {

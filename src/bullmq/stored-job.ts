@@ -3,7 +3,7 @@ import type { TaskState, TaskView } from "../index.ts";
 import type { JobState, JobsOptions, JobType, KeepJobs, Untyped } from "./types.ts";
 
 /** The options of a scheduler as they were given, with dates in milliseconds. */
-export interface Repeat {
+export interface StoredRepeat {
   readonly pattern?: string;
   readonly every?: number;
   readonly tz?: string;
@@ -27,7 +27,7 @@ export interface JobInput {
   /** The scheduler that has added the job. */
   readonly scheduler?: string;
   /** The options of that scheduler. compat(data): the first job of one of 0.10 lacks them. */
-  readonly repeat?: Repeat;
+  readonly repeat?: StoredRepeat;
   /** That scheduler is a repeatable job of BullMQ 5. */
   readonly repeatable?: true;
   /** The options of its template that have no effect. They are only listed. */

@@ -108,7 +108,8 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
     await evaluate(
       program(`
         await open("mail").add("send", 1, { jobId: "a", own: 1 });
-        await open("mail").upsertJobScheduler("s", { pattern: "0 9 1 1 *" }, { opts: ${JSON.stringify(opts)} });
+        const template = ${JSON.stringify({ opts })};
+        await open("mail").upsertJobScheduler("s", { pattern: "0 9 1 1 *" }, template);
       `),
     );
     for (const [direction, library] of Object.entries({ etask: "etask", redis: "bullmq" })) {
@@ -176,7 +177,8 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
         await open("mail").add("send", 1, { delay: HOUR });
         await move({ prefix: "other" });
         const elsewhere = connection.duplicate({ db: 1 });
-        for (const [library, connection] of [[bullmq, opened[0].opts.connection], [etask], [bullmq, elsewhere]]) {
+        const places = [[bullmq, connection], [etask], [bullmq, elsewhere]];
+        for (const [library, connection] of places) {
           const worker = new library.Worker("mail", async () => {}, { connection });
           const queue = new library.Queue("mail", { connection });
           while ((await queue.getWorkersCount()) === 0) await new Promise(setImmediate);
@@ -199,7 +201,8 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
     await evaluate(
       program(`
         const mail = open("mail", etask);
-        for (const jobId of ["steps", "meta"]) await mail.add("send", 1, { jobId, attempts: 2, backoff: HOUR });
+        const retried = { attempts: 2, backoff: HOUR };
+        for (const jobId of ["steps", "meta"]) await mail.add("send", 1, { jobId, ...retried });
         await mail.upsertJobScheduler("yearly", { pattern: "0 9 1 1 *" });
         const worker = new etask.Worker("mail", async ({ id, ctx }) => {
           if (id === "steps") await ctx.step("charge", () => 1);

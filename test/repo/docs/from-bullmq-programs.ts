@@ -163,8 +163,9 @@ export const SNAPSHOT = program(`
     // Locks and the time of the last check for stalled jobs expire.
     if ((await connection.pttl(key)) !== -1) continue;
     // A read may change the order of a hash's fields.
-    const fields = (await connection.type(key)) === "hash" && Object.entries(await connection.hgetall(key));
-    hash.update(key).update(fields ? JSON.stringify(fields.sort()) : await connection.dumpBuffer(key));
+    const isHash = (await connection.type(key)) === "hash";
+    const fields = isHash && JSON.stringify(Object.entries(await connection.hgetall(key)).sort());
+    hash.update(key).update(fields || (await connection.dumpBuffer(key)));
   }
   const jobs = await Promise.all(["good", "bad"].map((name) => open(name, etask).getJobs()));
   console.log(hash.digest("hex"), jobs.flat().map(({ id }) => id).join());

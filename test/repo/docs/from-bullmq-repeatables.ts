@@ -15,8 +15,8 @@ const APPLICATION = `
   };
   const add = (queue, name, more) => {
     const { repeat, jobId } = REPEATABLES[name];
-    const opts = { jobId, attempts: 4, removeOnComplete: 9, own: 1, repeat: { ...repeat, ...more } };
-    return queue.add(name, { of: name }, opts);
+    const opts = { jobId, attempts: 4, removeOnComplete: 9, own: 1 };
+    return queue.add(name, { of: name }, { ...opts, repeat: { ...repeat, ...more } });
   };
 `;
 
@@ -55,7 +55,8 @@ export function startOn(library: string, adds: boolean): string {
       const { name, limit, template } = await cron.getJobScheduler(key);
       const left = await cron.use(async ({ app }) => {
         const { items } = await app.schedules.list();
-        return (await app.schedules.preview(items.find(({ input }) => input.scheduler === key).name)).length;
+        const schedule = items.find(({ input }) => input.scheduler === key);
+        return (await app.schedules.preview(schedule.name)).length;
       });
       return { name, ...template, left: limit ? left : null };
     }
