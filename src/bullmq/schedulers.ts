@@ -1,9 +1,10 @@
 /**
  * Job schedulers, as schedules of etask.
  *
- * As in BullMQ, an upsert replaces the job that has not started. It is a compare-and-swap, so of
- * several instances that upsert one change, only the first sees a change. A job that is due at once
- * is a buffered run of the schedule: it is stored with the change, and waits for the previous job.
+ * An upsert is a compare-and-swap, so of several instances that upsert one change, only the first
+ * sees a change. A job that is due at once is a buffered run of the schedule: it is stored with the
+ * change, and waits for the previous job. As in BullMQ, new times remove the job that has not
+ * started. With the same times it is edited, since a Worker may take it at any moment.
  */
 import { isDeepStrictEqual } from "node:util";
 import { systemClock } from "../base/time/clock.ts";
@@ -15,7 +16,7 @@ import { scheduledJobId, scheduleName } from "./names.ts";
 import { unsupported, warnIgnored } from "./refusals.ts";
 import { hasTimes, repeatOf, timesOf, usedCountOf } from "./repeat.ts";
 import { type JobInput, jobInputOf, pack, type StoredRepeat, unpack } from "./stored-job.ts";
-import type { StoredQueue } from "./stored-queue.ts";
+import { changeAll, type StoredQueue } from "./stored-queue.ts";
 import type { JobSchedulerJson, JobsOptions, JobTemplate, RepeatOptions } from "./types.ts";
 
 const TRIES_MAX = 200;
@@ -107,10 +108,10 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   const start = startOf(input, now);
   const first = immediately || (every && start === now) ? [now] : [];
   const repeat = repeatLeft(upsert, goesOn ? before : undefined);
-  const due = (goesOn ? dueRuns(before, waiting, now) : first).slice(0, repeat.limit);
+  const due = goesOn ? dueRuns(before, waiting, now, repeat.limit) : first;
   const origin = goesOn && before.start ? Number(before.start) : start;
   const { times, next } = await timesOf(queue.app, repeat, { now, origin, due });
-  const buffered = due.filter((tick) => !(isSame && waiting.has(tick)));
+  const buffered = due.filter((tick) => !(goesOn && waiting.has(tick)));
   const isStored =
     before &&
     isSame &&
@@ -122,9 +123,22 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   const options = { task: queue.key, input, overlap: "bufferOne" as const, ...settings, ...times };
   if (!times) await schedules.remove(name);
   else if (!(await schedules.swap(name, before, options, buffered))) return undefined;
-  if (!isSame) await queue.removeAll([...waiting.values()]);
+  if (!goesOn) await queue.removeAll([...waiting.values()]);
+  else if (!isSame) await changeAll([...waiting.values()], (task) => giveTemplate(upsert, task));
   if (buffered.length > 0) await schedules.startBuffered(name);
   return next;
+}
+
+/** Edits a job that has not started. A task's retries and retention cannot be edited. */
+function giveTemplate({ queue, input }: Upsert, task: TaskView): Promise<unknown> {
+  const held = jobInputOf(task.input);
+  const { attempts, backoff, removeOnComplete, removeOnFail } = held.opts;
+  const opts = pack({ ...input.opts, attempts, backoff, removeOnComplete, removeOnFail });
+  return queue.app.tasks.edit(task.id, {
+    input: { ...held, ...input, opts },
+    priority: queue.priorities.levelOf(input.opts.priority),
+    ifRevision: task.revision,
+  });
 }
 
 /** When a new `every` first runs. That of a repeatable job runs at the multiples of its period. */
@@ -185,9 +199,14 @@ async function unstartedRuns({ owner, queue, input }: Upsert, schedule: Schedule
 }
 
 /** The times of the jobs that are due and have not started, whether they are stored yet or not. */
-function dueRuns(schedule: ScheduleView, waiting: Map<number, TaskView>, now: number): number[] {
+function dueRuns(
+  schedule: ScheduleView,
+  waiting: Map<number, TaskView>,
+  now: number,
+  limit = Infinity,
+): number[] {
   const { buffered, nextRun } = schedule;
-  const overdue = nextRun && Number(nextRun) <= now ? [nextRun] : [];
+  const overdue = nextRun && Number(nextRun) <= now && waiting.size < limit ? [nextRun] : [];
   const later = buffered.length > 0 ? buffered : overdue;
   return [...new Set([...waiting.keys(), ...later.map(Number)])];
 }

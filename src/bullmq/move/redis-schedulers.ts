@@ -53,7 +53,7 @@ export function movedRepeatable(
   return {
     isRepeatable: true,
     repeat: { ...repeat, count },
-    template: { name: job.name, data: job.data, opts: opts },
+    template: { name: job.name, data: job.data, opts },
     ...(addsNext && !every && { next }),
   };
 }

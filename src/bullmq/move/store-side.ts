@@ -21,8 +21,8 @@ const PAGE_SIZE = 100;
 const BULLMQ_KEYS =
   "id|meta|events|marker|pc|wait|paused|prioritized|delayed|active|completed|failed|repeat|" +
   "limiter|stalled|stalled-check|waiting-children";
-/** Ids that BullMQ refuses, and the names of its own keys. */
-const RESERVED_ID = new RegExp(`:|^(\\d+|${BULLMQ_KEYS})$`);
+/** Ids that BullMQ refuses, the names of its own keys, and ids like those that replace them. */
+const RESERVED_ID = new RegExp(`:|^(-?\\d+|moved-.*|${BULLMQ_KEYS})$`);
 
 /** `stored` is the open form of `queue`. */
 export class StoreSide implements Side {

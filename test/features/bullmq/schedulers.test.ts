@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { type Job, Queue, type RepeatOptions } from "../../../src/bullmq/index.ts";
-import { createApp } from "../../../src/index.ts";
+import { type App, createApp } from "../../../src/index.ts";
 import { gate, next, open } from "./quick.ts";
 
 const HOUR = 3_600_000;
@@ -101,17 +101,16 @@ test.each<[RepeatOptions, RepeatOptions, number[]]>([
   expect(await waiting()).toEqual(left);
 });
 
-test("bullmq: a waiting job gets the new name and options, and keeps its id", async () => {
-  const { app, queue, upsert, work } = await openScheduler();
+test("bullmq: a waiting job gets the new name and priority, and keeps its id", async () => {
+  const { app, queue, upsert, runOne } = await openScheduler();
   const { id } = await upsert({ every: HOUR });
   const template = { name: "new", opts: { attempts: 4, priority: 2 } };
   await queue.upsertJobScheduler("s", { every: HOUR }, template);
-  expect(await queue.getJobs()).toMatchObject([{ id, ...template }]);
+  expect(await queue.getJobs()).toMatchObject([
+    { id, name: "new", opts: { attempts: 0, priority: 2 } },
+  ]);
   expect((await app.tasks.list()).items).toMatchObject([{ priority: 7 }]);
-  const worker = work(async ({ attemptsMade }) => {
-    if (attemptsMade < 3) throw new Error("busy");
-  });
-  expect((await next(worker, "completed"))[0]?.[0].id).toBe(id);
+  expect(await runOne()).toMatchObject({ id, name: "new" });
 });
 
 test("bullmq: a waiting job survives a refused or identical upsert, and the removal", async () => {
@@ -227,4 +226,38 @@ test.each([
   const { upsert, coming } = await openScheduler();
   await upsert({ pattern, tz: "UTC", startDate: FUTURE });
   expect((await coming(4)).map((time) => new Date(time).getUTCDate())).toEqual(days);
+});
+
+/** Calls `between` once, after the next upsert has changed the schedule. */
+function afterSwap(app: App, between: () => Promise<unknown>): void {
+  const swap = app.schedules.swap.bind(app.schedules);
+  app.schedules.swap = async (...call) => {
+    app.schedules.swap = swap;
+    const changed = await swap(...call);
+    await between();
+    return changed;
+  };
+}
+
+test("bullmq: a job that a Worker takes during an upsert does not run again", async () => {
+  const { app, queue, runOne } = await openScheduler();
+  const opts = { removeOnComplete: true };
+  const { id } = await queue.upsertJobScheduler("s", { every: HOUR }, { data: 1, opts });
+  afterSwap(app, runOne);
+  await queue.upsertJobScheduler("s", { every: HOUR }, { data: 2, opts });
+  expect([await queue.getJob(`${id}`), await queue.getWaitingCount()]).toEqual([undefined, 0]);
+  expect(await app.schedules.get(NAME)).toMatchObject({ fired: 1, buffered: [] });
+});
+
+test.each<RepeatOptions>([
+  { every: HOUR },
+  { every: HOUR, limit: 1 },
+  { every: 2 * HOUR, limit: 1 },
+])("bullmq: an upsert of %j during the same upsert loses no job", async (repeat) => {
+  const { app, upsert, waiting } = await openScheduler();
+  const first = timeOf(await upsert({ every: HOUR }, 1));
+  await expect.poll(() => systemClock.now()).toBeGreaterThan(first);
+  afterSwap(app, () => upsert(repeat, 2));
+  await upsert(repeat, 2);
+  expect(await waiting()).toEqual([2]);
 });
