@@ -94,7 +94,7 @@ test("bullmq: a running job refuses new data and removal from outside, until obl
   await queue.add("later", 3, { delay: HOUR });
   await expect(job.updateData(2)).rejects.toThrow("Call it in the processor");
   await expect(job.remove()).rejects.toThrow("locked");
-  await expect(queue.obliterate()).rejects.toThrow("active jobs");
+  await expect(queue.obliterate()).rejects.toThrow(/^Cannot obliterate queue with active jobs$/);
   await queue.obliterate({ force: true });
   pass();
   expect([await queue.getJobs(), await queue.getJobSchedulers()]).toEqual([[], []]);

@@ -14,7 +14,8 @@ import { type Project, writeProject } from "./project.ts";
 import { start } from "./terminal.ts";
 
 const PEERS = "bench/peers/packages";
-const INSTALL_MS_MAX = 300_000;
+/** For a hook that may have to install the peers. */
+export const INSTALL_MS_MAX = 300_000;
 const pages = readPages().filter(({ path }) => path === "docs/guides/from-bullmq.md");
 
 /** The guide's first block that contains this text. */
@@ -24,14 +25,20 @@ export function blockWith(text: string): string {
   return block.text;
 }
 
+/** Installs BullMQ and Bull Board if they are missing, and returns their `node_modules`. */
+export async function installPeers(): Promise<string> {
+  const install = `import { installIn } from "./scripts/setup.mjs";
+    await installIn("${PEERS}", "BullMQ");`;
+  const args = ["--input-type=module", "-e", install];
+  expect(await runIn(ROOT, process.execPath, args, INSTALL_MS_MAX)).toMatchObject({ code: 0 });
+  return join(ROOT, PEERS, "node_modules");
+}
+
 /** A project for the tests of a file or suite, in which `peer` is installed as `bullmq`. */
 export function projectForFile(peer: "bullmq" | "bullmq5") {
   let project: Project;
   beforeAll(async () => {
-    const install = `import { installIn } from "./scripts/setup.mjs";
-      await installIn("${PEERS}", "BullMQ");`;
-    const args = ["--input-type=module", "-e", install];
-    expect(await runIn(ROOT, process.execPath, args, INSTALL_MS_MAX)).toMatchObject({ code: 0 });
+    await installPeers();
     project = await writeProject(pages);
     for (const [name, as] of Object.entries({ bullmq: peer, bullmq5: "bullmq5", ioredis: "" })) {
       const target = join(ROOT, PEERS, "node_modules", as || name);
