@@ -113,7 +113,8 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   const { times, next } = await timesOf(queue.app, repeat, { now, origin, due });
   const buffered = due.filter((tick) => !(goesOn && waiting.has(tick)));
   const isStored =
-    before &&
+    // compat(data): a schedule of 0.10 lacks the marks, and gets them now.
+    before?.labelField &&
     isSame &&
     hasTimes(before, times) &&
     `${buffered}` === `${before.buffered.map(Number)}`;

@@ -12,6 +12,7 @@ import type { ActionLog, AttemptView, TaskFailure, TaskView } from "../index.ts"
 import { redactStoreUrl } from "../store/store-url.ts";
 import { failureText } from "../task/failure.ts";
 import { awaitedNodeText } from "../task/nodes/node-names.ts";
+import { labelOf } from "../task/read/label.ts";
 import type { Facts, Output } from "./output.ts";
 
 /** A table of tasks, at most {@link TABLE_WIDTH} characters wide unless ids or tags are long. */
@@ -19,7 +20,7 @@ export function taskTable(tasks: readonly TaskView[], now: number): [string[], s
   const titles = ["ID", "NAME", "QUEUE", "STATE", "AGE"];
   const rows = tasks.map((task) => [
     task.id,
-    task.name,
+    nameCell(task.name, labelOf(task)),
     task.queue,
     task.state,
     ageText(now - task.createdAt.getTime()),
@@ -41,6 +42,11 @@ export function taskTable(tasks: readonly TaskView[], now: number): [string[], s
   return [[...titles, ...last], whole.map((row) => row.slice(0, titles.length + last.length))];
 }
 
+/** The column NAME of a list: the task's type, and its label if it has one. */
+export function nameCell(name: string, label: string | undefined): string {
+  return label === undefined ? name : `${name}: ${shortened(label, NAME_LABEL_WIDTH_MAX)}`;
+}
+
 /** Tags as words that can be pasted after `--tag`. */
 export function tagWords(tags: readonly string[] = []): string[] {
   return tags.map(shellWord);
@@ -49,6 +55,7 @@ export function tagWords(tags: readonly string[] = []): string[] {
 const TABLE_WIDTH = 100;
 const DETAIL_WIDTH_MIN = 24;
 const TAGS_WIDTH_MAX = 60;
+const NAME_LABEL_WIDTH_MAX = 40;
 const LABEL_WIDTH = 11;
 
 /** The task's node: "at NODE" if it runs or ran there, "for NODE" if it is only meant to. */
@@ -103,7 +110,7 @@ function wordsOf(value: unknown): string[] {
 /** Prints all details of a task: its state and times, reasons, each attempt, then its options. */
 export function printTask(output: Output, task: TaskView, now: number): void {
   const { id, name, state } = task;
-  output.facts({ id, name, state, ...timesOf(task, now) }, LABEL_WIDTH);
+  output.facts({ id, name, label: labelOf(task), state, ...timesOf(task, now) }, LABEL_WIDTH);
   output.facts(outcomeOf(task), LABEL_WIDTH);
   for (const attempt of task.attempts) output.line(attemptText(attempt));
   output.facts(optionsOf(task), LABEL_WIDTH);

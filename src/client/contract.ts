@@ -55,6 +55,8 @@ export interface ShownProgress {
 export interface TaskRow extends ShownProgress {
   readonly id: string;
   readonly name: string;
+  /** What people know it by, such as the name of a job of `etask/bullmq`. */
+  readonly label?: string;
   readonly queue: string;
   readonly priority: number;
   readonly state: TaskState;
@@ -296,6 +298,8 @@ export interface ErrorGroup {
   readonly queues: readonly string[];
   /** The newest task. */
   readonly example: string;
+  /** The label of that task. Others of the group may have another. */
+  readonly label?: string;
   /**
    * Number of failures in each twelfth of the time between the first and the last of all failures.
    */

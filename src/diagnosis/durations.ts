@@ -159,7 +159,7 @@ async function lateFinding(
     task: id,
     queue: viewOf(task).queue,
     reason: advisedReason,
-    [INTERNAL]: { traits, explains },
+    [INTERNAL]: { traits, explains, ...(spec.labelField && { hasLabel: true }) },
   };
 }
 

@@ -119,11 +119,17 @@ export function ErrorPage({ group }: { readonly group: string }) {
   );
 }
 
-function Where({ of: { name, queues, first, last } }: { readonly of: ErrorGroup }) {
+function Where({ of: { name, label, queues, first, last } }: { readonly of: ErrorGroup }) {
   return (
     <>
-      <a href={linkInRange("kind", name)}>{name}</a> in {queues.join(", ")}; last <Ago at={last} />,
-      first <Ago at={first} />
+      <a href={linkInRange("kind", name)}>{name}</a> in {queues.join(", ")}; last <Ago at={last} />
+      {label && (
+        <>
+          {" "}
+          (<bdi class="task-label">{label}</bdi>)
+        </>
+      )}
+      , first <Ago at={first} />
     </>
   );
 }

@@ -43,7 +43,7 @@ export function TaskPage({
         isBeside={isBeside}
         aside={later && shown && <later.TaskActions key={id} of={shown} />}
       >
-        {task ? task.name : "Task"}
+        {answer.answer?.why.label ?? task?.name ?? "Task"}
       </Heading>
       <p class="subject">
         {task && <State of={shownStateOf(own?.task ?? task)} />} <code>{id}</code>{" "}

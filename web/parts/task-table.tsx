@@ -154,17 +154,17 @@ function Row({
           </span>
         )}
       </td>
-      <td class="name" title={name}>
-        <span>{name}</span>
+      <td class="name" title={row.label ? `${row.label} (${name})` : name}>
+        <span>{row.label ?? name}</span>
         <Tags of={row.tags} />
       </td>
       <th scope="row" class="id">
         <a href={linkTo("task", id)} title={id} onClick={besideOnClick(id)}>
-          {shortId(id)}
+          {idText(row)}
         </a>
       </th>
-      <td class="queue">
-        {row.queue}
+      <td class="queue" title={row.queue}>
+        <span>{row.queue}</span>
         {attempt > 1 && <span class="faint"> #{attempt}</span>}
       </td>
       {withNode && <NodeCell of={row} />}
@@ -180,6 +180,11 @@ function Row({
       </td>
     </tr>
   );
+}
+
+/** The id of a labelled task begins with its queue, which has a column of its own. */
+function idText({ id, label, queue }: StillRow): string {
+  return shortId(label && id.startsWith(`${queue}.`) ? id.slice(queue.length + 1) : id);
 }
 
 function NodeCell({ of: { node, waitsForNode } }: { readonly of: StillRow }) {

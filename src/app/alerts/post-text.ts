@@ -19,6 +19,7 @@ import { shellOption } from "../../base/text/shell-word.ts";
 import { TYPES_MAX } from "../../diagnosis/leftovers.ts";
 import type { AlertPost } from "./alert-options.ts";
 import { isOpen, type LedgerEntry } from "./ledger.ts";
+import type { Quotes } from "./quote.ts";
 import { partsOf } from "./texts.ts";
 
 /** A post lists at most this many top-level paragraphs, and only counts the other alerts. */
@@ -51,14 +52,14 @@ interface Paragraph {
 
 /**
  * Builds one post about the `unposted` alerts. `all` is every known alert, among which their causes
- * are found. `quotes` has error messages to include, by alert id. A name such as `@channel` gets a
+ * are found. `quotes` has the users' texts to quote, by alert id. A name such as `@channel` gets a
  * zero-width space, so that it notifies nobody.
  */
 export function alertOf(
   title: string,
   unposted: readonly LedgerEntry[],
   all: readonly LedgerEntry[] = unposted,
-  quotes: ReadonlyMap<string, string> = new Map(),
+  quotes: ReadonlyMap<string, Quotes> = new Map(),
 ): AlertPost {
   const lines: string[] = [];
   const unlisted = new Set(unposted);
@@ -131,19 +132,20 @@ function paragraphKind(alert: LedgerEntry): string | undefined {
 
 function linesOf(
   { alike, isUnposted, isConsequence }: Paragraph,
-  quotes: ReadonlyMap<string, string>,
+  quotes: ReadonlyMap<string, Quotes>,
 ): string[] {
   const [first] = alike;
   const { status, code } = first;
   const isNews = isUnposted && status !== "resolved";
-  const quote = isNews && quotes.get(first.id);
+  const quote = isNews ? quotes.get(first.id) : undefined;
   const { caution, command } = partsOf(first);
   const isGroup = alike.length > 1;
   const isFirstOnly = isNews && alike.some((alert) => partsOf(alert).command !== command);
   const list = isGroup && isNews && listCommand(alike);
   const lines = [
     isGroup && alsoLine(alike),
-    quote && `Message: "${quote}"`,
+    quote?.label && `Label of one task: "${quote.label}"`,
+    quote?.message && `Message: "${quote.message}"`,
     caution,
     command && (isFirstOnly ? forFirstOnly(command) : command),
     list && !command.endsWith(list) && `To list them all, run: ${list}`,

@@ -1,12 +1,18 @@
 /**
- * Prepares the error message of a failed task for an alert, if the app has `alerts.messages`. The
- * message may contain users' text, and the alert goes to a chat service. So passwords in URLs are
+ * Prepares the error message or the label of a task for an alert, if the app has `alerts.messages`.
+ * Both may contain users' text, and the alert goes to a chat service. So passwords in URLs are
  * removed, the text is shortened, and mentions and links are disarmed.
  */
 
 import { withoutUrlPasswords } from "../../base/security/url-passwords.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { insideSteps, type TaskFailure } from "../../task/failure.ts";
+
+/** What a post quotes for one alert. */
+export interface Quotes {
+  readonly message?: string | undefined;
+  readonly label?: string | undefined;
+}
 
 const QUOTE_LENGTH_MAX = 200;
 /**
@@ -18,8 +24,13 @@ const CHAT_MARKUP = /[@#<](?=\S)|:(?=\/\/)|\.(?=\p{L}{2})|\](?=\()/gu;
 /** The messages of an error and its causes, as text that mentions nobody and links nowhere. */
 export function quoteOf(failure: TaskFailure): string {
   // compat(data): 0.7.0 stored messages with the passwords of their URLs.
-  const text = withoutUrlPasswords(messageOf(insideSteps(failure)));
-  return shortened(text.trim(), QUOTE_LENGTH_MAX).replace(CHAT_MARKUP, "$&\u200b");
+  return quoted(messageOf(insideSteps(failure)));
+}
+
+/** Any text of users, in the same way. */
+export function quoted(text: string): string {
+  const short = shortened(withoutUrlPasswords(text).trim(), QUOTE_LENGTH_MAX);
+  return short.replace(CHAT_MARKUP, "$&\u200b");
 }
 
 /**

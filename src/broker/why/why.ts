@@ -16,6 +16,7 @@ import type { Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
 import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
 import { treeStopKey } from "../../task/keys/step-keys.ts";
+import { labelPart } from "../../task/read/label.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { type LocateDeps, locateTask, type RequestWait } from "../../task/read/locate-task.ts";
 import { missingWhenDue } from "../../task/read/missing-worker.ts";
@@ -102,7 +103,8 @@ export async function whyOf(
     const state = task && currentState(task.spec, task.state).state;
     const view = task && viewOf(task);
     const all = reasons.map((each) => assessed(each, view, redact)) as [WhyReason, ...WhyReason[]];
-    return { id, state, reasons: all, revision: task?.revision ?? 0 };
+    const label = view?.labelField === undefined ? {} : labelPart(redact(view));
+    return { id, ...label, state, reasons: all, revision: task?.revision ?? 0 };
   }
 }
 

@@ -5,6 +5,7 @@
  * commands repeat the request with its cursor, and print matches as they arrive, until `--limit` is
  * reached, all tasks are searched, or the user presses Ctrl-C.
  */
+
 import { textField } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { shortened } from "../../base/text/printable.ts";
@@ -16,12 +17,13 @@ import type { DeadLetter, ListOptions, Page } from "../../index.ts";
 import { pagingOf, selectionOf } from "../../task/query/query.ts";
 import { type Found, searchTasks } from "../../task/query/search.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
+import { readLabels } from "../../task/read/label.ts";
 import { storeUrlOf } from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import { addFlags } from "../flags.ts";
 import { type CommandRun, type Presentations, perform, print } from "../operation-commands.ts";
 import { catchStopSignals } from "../stop-signal.ts";
-import { noneText, taskTable } from "../task-text.ts";
+import { nameCell, noneText, taskTable } from "../task-text.ts";
 
 const LIST_NOTES = `
 --since and --until take an age, such as 10m, or a timestamp with a time zone.
@@ -58,11 +60,7 @@ export const LIST_COMMANDS: Presentations = {
   },
   failed: {
     examples: ["--queue mail --reason timeout", "--error TimeoutError --json | jq -r .id"],
-    act: (run) => {
-      const fetchPage: FetchPage<DeadLetter> = (page) =>
-        perform(run, "tasks.failed", { ...run.input, ...page });
-      return printMatches(run, "failed tasks", fetchPage, failedTable);
-    },
+    act: printFailed,
   },
 };
 
@@ -138,10 +136,29 @@ async function printMatches<Item extends { readonly id: string }>(
   }
 }
 
-function failedTable(letters: readonly DeadLetter[], now: number): [string[], string[][]] {
+/** The index of failed tasks has no labels, so the table reads them from the tasks. */
+function printFailed(run: CommandRun): Promise<void> {
+  let labels = new Map<string, string>();
+  const fetchPage: FetchPage<DeadLetter> = async (page) => {
+    const found = await perform(run, "tasks.failed", { ...run.input, ...page });
+    const newestFirst = found.items.toSorted((a, b) => Number(b.failedAt) - Number(a.failedAt));
+    const get = (id: string) => perform(run, "tasks.get", { id, at: page.at });
+    if (!run.cli.output.json) labels = await readLabels(newestFirst, get);
+    return found;
+  };
+  return printMatches(run, "failed tasks", fetchPage, (page, now) =>
+    failedTable(page, now, labels),
+  );
+}
+
+function failedTable(
+  letters: readonly DeadLetter[],
+  now: number,
+  labels: ReadonlyMap<string, string>,
+): [string[], string[][]] {
   const rows = letters.map(({ id, name, queue, reason, attempt, error, failedAt }) => [
     id,
-    name,
+    nameCell(name, labels.get(id)),
     queue,
     reason,
     String(attempt),

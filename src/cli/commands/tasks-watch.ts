@@ -2,12 +2,14 @@
  * `etask tasks watch` prints one line for each change of the matching tasks until it is stopped,
  * and then prints the store revision from which `--after` continues without a gap.
  */
+
 import type { Command } from "commander";
 import { WATCH_FILTER } from "../../app/operations/fields.ts";
 import { knownInput, type OperationInput } from "../../app/operations/operation.ts";
 import type { TaskChange } from "../../index.ts";
 import { redactStoreUrl } from "../../store/store-url.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
+import { labelOf } from "../../task/read/label.ts";
 import { wholeNumber } from "../arguments.ts";
 import {
   type Cli,
@@ -20,7 +22,7 @@ import {
 import { addFlags } from "../flags.ts";
 import { operationOf } from "../operation-commands.ts";
 import { catchStopSignals } from "../stop-signal.ts";
-import { STOPPING } from "../task-text.ts";
+import { nameCell, STOPPING } from "../task-text.ts";
 
 interface WatchArguments extends GlobalOptions {
   readonly after?: string;
@@ -86,6 +88,6 @@ async function untilStoreExists(cli: Cli, global: GlobalOptions, stop: AbortSign
 function changeText({ revision, id, kind, task }: TaskChange): string {
   const percent = task?.progress ? ` ${task.progress.percent}%` : "";
   const progress = task?.stopping ? ` ${STOPPING}` : percent;
-  const what = task ? `${task.name}  ${task.state}${progress}` : "";
+  const what = task ? `${nameCell(task.name, labelOf(task))}  ${task.state}${progress}` : "";
   return `${revision}  ${kind.padEnd(8)}  ${id}  ${what}`.trimEnd();
 }

@@ -85,7 +85,8 @@ function printOne({ output, clock }: Cli, task: TaskView): void {
   printTask(output, task, clock.now());
 }
 
-function printWhy({ output }: Cli, { reasons }: TaskWhy): void {
+function printWhy({ output }: Cli, { label, reasons }: TaskWhy): void {
+  if (label !== undefined) output.line(`Label: ${label}`);
   for (const { text, remedy, command } of reasons) {
     output.line(`${text}.`);
     for (const line of new Set([command, remedy])) if (line) output.line(`  ${line}`);

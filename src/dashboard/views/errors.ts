@@ -8,6 +8,9 @@ import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { ErrorGroup, ErrorList } from "../../client/contract.ts";
 import { type Retrying, readRetrying } from "../../diagnosis/retries.ts";
 import type { DeadLetter } from "../../index.ts";
+import { readLabels } from "../../task/read/label.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import {
   type FailureGroup,
   failureTest,
@@ -17,7 +20,7 @@ import {
 } from "../failure-groups.ts";
 import type { Redaction } from "../redaction.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
-import { momentOf, type View } from "./view.ts";
+import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 const HISTOGRAM_BUCKETS = 12;
 
@@ -43,14 +46,34 @@ export const ERRORS: View = {
         .slice(0, GROUPS_SHOWN_MAX)
         .map((group) => answerOf(group, bucketOf, deps));
     return {
-      groups: await groupsOf(failed),
-      retrying: { groups: await groupsOf(retrying), complete: !retried.more },
+      groups: await withLabels(await groupsOf(failed), deps),
+      retrying: {
+        groups: await withLabels(await groupsOf(retrying), deps),
+        complete: !retried.more,
+      },
       looked: failures.length,
       complete,
       ...momentOf(deps),
     } satisfies ErrorList;
   },
 };
+
+/** Gives each group the label of its newest task. */
+async function withLabels(
+  groups: readonly ErrorGroup[],
+  { store, redact }: ViewDeps,
+): Promise<ErrorGroup[]> {
+  const newestFirst = groups.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last));
+  const examples = newestFirst.map(({ example, name }) => ({ id: example, name }));
+  const labels = await readLabels(examples, async (id) => {
+    const task = await readTask(store, id);
+    return task && redact(viewOf(task));
+  });
+  return groups.map((group) => {
+    const label = labels.get(group.example);
+    return label === undefined ? group : { ...group, label };
+  });
+}
 
 /** Presents a task that is being retried as a failure, so that it is grouped the same way. */
 function asFailure({ view: { id, name, queue, attempt, error }, at }: Retrying): DeadLetter[] {

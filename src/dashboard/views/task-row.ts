@@ -2,6 +2,7 @@ import { shortened } from "../../base/text/printable.ts";
 import type { TaskRow } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
 import { awaitedNodeText } from "../../task/nodes/node-names.ts";
+import { labelPart } from "../../task/read/label.ts";
 import { shownProgressOf } from "./task-progress.ts";
 import type { ViewDeps } from "./view.ts";
 
@@ -16,6 +17,7 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
   return {
     id,
     name,
+    ...labelPart(task),
     queue,
     priority,
     state,

@@ -7,6 +7,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
+import { marksOf } from "../../base/values/marks.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE, requireId, requireIdPrefix } from "../keys/names.ts";
 import type { TaskSettings } from "../records/records.ts";
@@ -111,6 +112,8 @@ function resolveSettings(definition: TaskOptions, call: DelayOptions): TaskSetti
     }
     delete settings.preempt;
   }
+  const marks = marksOf(definition);
+  if (marks) Object.assign(settings, marks);
   return settings as unknown as TaskSettings;
 }
 

@@ -49,6 +49,8 @@ export interface SettingsView {
   readonly headers: Readonly<Record<string, string>>;
   /** Its tags; a step also has those of its workflow. */
   readonly tags: readonly string[];
+  /** The field of its input by which lists show it, such as `name` for a job of `etask/bullmq`. */
+  readonly labelField?: string;
 }
 
 /** Fills in the defaults. */
@@ -61,6 +63,7 @@ export function settingsView(settings: TaskSettings): SettingsView {
     ...(settings.whileDrained && { whileDrained: true }),
     headers,
     tags,
+    ...(settings.labelField !== undefined && { labelField: settings.labelField }),
   };
 }
 

@@ -1,0 +1,22 @@
+/**
+ * Marks are settings that a layer on top of etask gives to all tasks of a type. They are no
+ * options, so no call sets them. Specs store them, because their readers may lack the definition.
+ */
+
+/** The marks; `task/records/spec-record.ts` says what they mean. */
+export interface Marks {
+  readonly labelField?: string;
+}
+
+/** Registered, so that all copies of etask in a process agree on it. */
+const MARKS = Symbol.for("etask.marks");
+
+/** Gives marks to a definition or declaration, and returns it. */
+export function withMarks<Task extends object>(task: Task, marks: Marks): Task {
+  return Object.assign(task, { [MARKS]: marks });
+}
+
+/** The marks of a definition, if it has any. */
+export function marksOf(task: object): Marks | undefined {
+  return (task as { readonly [MARKS]?: Marks })[MARKS];
+}
