@@ -160,7 +160,9 @@ function whatBlocks(
  * The warning's text if no worker can run the task. The suggested command names the store, because
  * a worker on another store is a common mistake.
  */
-function missingText({ text, remedy }: MissingWorker, { url, config }: Store): string {
+function missingText(missing: MissingWorker, { url, config }: Store): string {
+  const { text, remedy, needsOwnWorker } = missing;
+  if (needsOwnWorker) return text;
   // --store would replace the configuration in the app module by a URL without credentials.
   const store = url === undefined || config ? "" : ` --store ${shellWord(redactStoreUrl(url))}`;
   return `${text}. Start a worker: npx ${remedy}${store}`;

@@ -34,6 +34,6 @@ export function runJob(input: unknown, ctx: TaskContext): unknown {
   for (const runner of runnersOfQueues.get(ctx.name) ?? []) {
     if (runner.worker.id === worker) return runner.run(jobInputOf(input), ctx);
   }
-  // A worker of the user's own, such as one for all queues, has no processor.
+  // Another worker of an app with a Worker, such as one for all queues, has no processor.
   return putBack("1s", NO_WORKER);
 }

@@ -130,11 +130,12 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   return next;
 }
 
-/** Edits a job that has not started. A task's retries and retention cannot be edited. */
+/** Edits a job that has not started. Its retries, retention and `warnAfter` cannot be edited. */
 function giveTemplate({ queue, input }: Upsert, task: TaskView): Promise<unknown> {
   const held = jobInputOf(task.input);
-  const { attempts, backoff, removeOnComplete, removeOnFail } = held.opts;
-  const opts = pack({ ...input.opts, attempts, backoff, removeOnComplete, removeOnFail });
+  const { attempts, backoff, removeOnComplete, removeOnFail, warnAfter } = held.opts;
+  const kept = { attempts, backoff, removeOnComplete, removeOnFail, warnAfter };
+  const opts = pack({ ...input.opts, ...kept });
   return queue.app.tasks.edit(task.id, {
     input: { ...held, ...input, opts },
     priority: queue.priorities.levelOf(input.opts.priority),

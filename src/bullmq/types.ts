@@ -1,5 +1,5 @@
 /** The options and values of BullMQ's API, under BullMQ's names. */
-import type { App } from "../index.ts";
+import type { App, Duration } from "../index.ts";
 
 /** The default of BullMQ's type parameters. */
 // biome-ignore lint/suspicious/noExplicitAny: code for BullMQ reads untyped data without a cast
@@ -88,6 +88,8 @@ export interface DefaultJobOptions {
   keepLogs?: number | undefined;
   stackTraceLimit?: number | undefined;
   sizeLimit?: number | undefined;
+  /** etask reports the job as late only if it has not ended this long after it was due. */
+  warnAfter?: Duration | undefined;
 }
 
 /** The options of a job. */

@@ -151,7 +151,7 @@ export async function checkWork(
   const more = running.complete ? "" : " (more are running)";
   const spansMachines = /^(etcd|postgres|pg:)/i.test(store.url ?? "");
   const statuses = [
-    workerFinding(workers),
+    workerFinding(workers, ofTasks),
     ...lostWorkers,
     ...firstFindings([...signals, ...sqlCalls], "task type"),
     ...requests,

@@ -144,7 +144,7 @@ async function lateFinding(
   };
   const defaultRemedy = reason.remedy ? reason : (`etask tasks why ${id}` as const);
   const advisedReason = withRemedy(reason, cancel?.remedy ?? defaultRemedy);
-  const step = isSilent ? undefined : rule.step?.(cancel?.cautions.at(-1));
+  const step = isSilent ? undefined : rule.step?.(cancel?.cautions.at(-1), !spec.ownWorker);
   const ownAdvice = cancel
     ? advise(step, bulkCancel ?? advisedReason)
     : adviceOfReason(advisedReason, step);

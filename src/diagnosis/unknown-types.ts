@@ -12,6 +12,7 @@ import { counted } from "../base/text/counted.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { canRun } from "../base/values/canvas-names.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
+import { withoutStep } from "../broker/why/reason.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -24,6 +25,7 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { positionOf } from "../task/records/position.ts";
 import type { DueRecord } from "../task/records/records.ts";
 import { advise, type CheckContext, type Finding, INTERNAL, warning } from "./finding.ts";
+import { ownWorkerAdvice } from "./worker-advice.ts";
 
 /** Most suspect tasks that are read, in a full diagnosis and in the smaller periodic one. */
 const READS_MAX = { full: 200, small: 20 };
@@ -63,18 +65,20 @@ function findingOf(ofType: readonly Unrunnable[], more: boolean): Finding | unde
   const { queue } = positionOf(task.spec, task.state);
   const noun = ofType.every((each) => each.task.state?.asleep) ? "sleeping task" : "scheduled task";
   const isUnknown = missing.code === "unknown-kind";
-  const cause = isUnknown ? undefined : { cause: missing.text };
+  const cause = isUnknown ? undefined : { cause: withoutStep(missing).text };
   const subject = { kind: "type", name, count: ofType.length } as const;
   const headline =
     `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
     `${more ? "at least " : ""}${counted(ofType.length, noun)} will not run when due`;
   const list = `etask tasks list ${shellOption("--name", name)} --state scheduled` as const;
-  const advice = isUnknown
+  const usual = isUnknown
     ? advise(TASK_STEPS.addType(), list)
     : advise(OPERATING_STEPS.startWorker(), missing);
+  const advice = missing.needsOwnWorker ? ownWorkerAdvice() : usual;
   const finding = warning("cannot-resume", { headline, ...cause, subject }, advice);
   const key = `cannot-resume ${name}`;
-  return { ...finding, [INTERNAL]: { traits: [`type ${name}`] }, key, task: task.id, queue };
+  const example = { task: task.id, queue, ...(missing.needsOwnWorker && { reason: missing }) };
+  return { ...finding, [INTERNAL]: { traits: [`type ${name}`] }, key, ...example };
 }
 
 /** Judges by the index entry alone. compat(data): an older release's entry names no queue. */

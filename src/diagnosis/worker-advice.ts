@@ -10,7 +10,7 @@ import type { Store } from "../store/store.ts";
 import { workersOf } from "../task/read/missing-worker.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { type ReleaseChange, readReleases } from "../task/read/releases.ts";
-import { advise, type Finding } from "./finding.ts";
+import { type AdviceFields, advise, type Finding } from "./finding.ts";
 
 /** Most queues whose releases one finding names. */
 const QUEUES_MAX = 10;
@@ -19,6 +19,7 @@ const QUEUES_MAX = 10;
 interface UnservedQueue {
   readonly queue: string;
   readonly task: string;
+  readonly needsOwnWorker?: true | undefined;
 }
 
 /** Gives the findings about tasks without a worker their next step. */
@@ -29,16 +30,28 @@ export async function withWorkerAdvice(
 ): Promise<Finding[]> {
   let changes: Promise<ReleaseChange[]> | undefined;
   return mapConcurrent(findings, async (finding) => {
-    const unserved = unservedQueuesOf(finding, work);
+    if (finding.reason?.needsOwnWorker) return { ...finding, ...ownWorkerAdvice() };
+    const all = unservedQueuesOf(finding, work);
+    const unserved = all.filter(({ needsOwnWorker }) => !needsOwnWorker);
     if (!unserved[0]) return withUsualStep(finding);
     changes ??= readReleases(store);
     const known = await lastReleases(store, unserved.slice(0, QUEUES_MAX), await changes);
-    if (known.length === 0) return withUsualStep(finding);
+    const own = all.flatMap(({ queue, needsOwnWorker }) => (needsOwnWorker ? queue : []));
+    if (known.length === 0 && own.length === 0) return withUsualStep(finding);
     // One worker for several queues would give all of them the same code.
     const queue = unserved.length === 1 ? unserved[0].queue : "QUEUE";
     const worker = template(`etask worker --app FILE --queue ${queue}`);
-    return { ...finding, ...advise(OPERATING_STEPS.startLastRelease(known), worker) };
+    const step =
+      own.length === 0
+        ? OPERATING_STEPS.startLastRelease(known)
+        : OPERATING_STEPS.startBothWorkers(own, known);
+    return { ...finding, ...advise(step, worker) };
   });
+}
+
+/** The advice for tasks that only the application's own worker can run. */
+export function ownWorkerAdvice(): AdviceFields {
+  return advise(OPERATING_STEPS.startOwnWorker(), "etask workers list");
 }
 
 function withUsualStep(finding: Finding): Finding {
@@ -55,7 +68,8 @@ function unservedQueuesOf({ code, queue, task }: Finding, work: HeldWork): Unser
   // One finding stands for all queues whose ready tasks have no worker.
   return work.queues.flatMap(({ queue, held }) => {
     const waiting = held.find(({ reason }) => reason.code === "no-worker");
-    return waiting ? [{ queue, task: waiting.first }] : [];
+    if (!waiting) return [];
+    return [{ queue, task: waiting.first, needsOwnWorker: waiting.reason.needsOwnWorker }];
   });
 }
 

@@ -27,14 +27,20 @@ import {
   ok,
   warning,
 } from "./finding.ts";
+import { ownWorkerAdvice } from "./worker-advice.ts";
 
 const LONG_PAUSE_MS = 86_400_000;
 
 /** Counts the workers, and reports those whose handlers do not stop. */
-export function workerFinding(workers: readonly LiveWorker[]): Finding {
+export function workerFinding(
+  workers: readonly LiveWorker[],
+  ofTasks: readonly Finding[] = [],
+): Finding {
   const working = workers.filter(({ concurrency }) => concurrency > 0);
   if (working.length === 0) {
-    const advice = advise(OPERATING_STEPS.startWorker(), template("etask worker --app FILE"));
+    const advice = ofTasks.some(({ reason }) => reason?.needsOwnWorker)
+      ? ownWorkerAdvice()
+      : advise(OPERATING_STEPS.startWorker(), template("etask worker --app FILE"));
     return warning("workers-missing", "no worker is running", advice);
   }
   const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(locationText);

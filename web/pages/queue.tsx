@@ -87,8 +87,12 @@ function QueueFacts({
       )}
       {workers === 0 && waiting > 0 && !paused && (
         <p class="note bad">
-          No worker serves this queue. Start one:{" "}
-          <CommandTemplate text={`etask worker --app FILE --queue ${name}`} />
+          No worker serves this queue.{" "}
+          {held.find(({ reason }) => reason.needsOwnWorker)?.reason.hint ?? (
+            <>
+              Start one: <CommandTemplate text={`etask worker --app FILE --queue ${name}`} />
+            </>
+          )}
         </p>
       )}
       {held.filter(isNew).map(({ reason, count, atLeast, first, since, waitFor }) => (

@@ -32,7 +32,8 @@ export function WorkersPage() {
           <>
             {rows.length === 0 ? (
               <p class="note bad">
-                No worker is running. Start one: <CommandTemplate text="etask worker --app FILE" />
+                No worker is running. Start your program that has one, or run:{" "}
+                <CommandTemplate text="etask worker --app FILE" />
               </p>
             ) : (
               <>

@@ -6,6 +6,7 @@
 /** The marks; `task/records/spec-record.ts` says what they mean. */
 export interface Marks {
   readonly labelField?: string;
+  readonly ownWorker?: 1;
 }
 
 /** Registered, so that all copies of etask in a process agree on it. */

@@ -2,7 +2,9 @@
  * The advice in words about workers, releases, definitions, schedules, nodes and the store. Each
  * entry has a case in `test/features/advice/` that carries it out; see `advised-step.ts`.
  */
+import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
+import { START_OWN_WORKER } from "../../task/read/missing-worker.ts";
 import { type AdvisedStep, advisedStep } from "./advised-step.ts";
 
 const FORGET_CAUTION =
@@ -16,6 +18,16 @@ export interface QueueRelease {
   readonly release: string;
 }
 
+const FOR_WORKERS = ". For the workers, run:";
+
+function releaseCaution(known: readonly QueueRelease[]): string {
+  const each = known.map(({ queue, release }) => `release ${shown(release)} for queue ${queue}`);
+  return (
+    "Other code may repeat steps, so a queue that is kept for one release needs the one " +
+    `that last ran its tasks, or a fix with the same steps: ${each.join(", ")}`
+  );
+}
+
 /** The steps, by what they advise. */
 export const OPERATING_STEPS = {
   listRest: (): AdvisedStep =>
@@ -24,17 +36,21 @@ export const OPERATING_STEPS = {
   // Workers and releases.
   startWorker: (): AdvisedStep => advisedStep("Start a worker"),
   deployTaskType: (): AdvisedStep => advisedStep("Start a worker whose app has this task type"),
-  startLastRelease: (known: readonly QueueRelease[]): AdvisedStep => {
-    const each = known.map(({ queue, release }) => `release ${shown(release)} for queue ${queue}`);
-    return advisedStep("Start a worker for each queue that has none", {
-      caution:
-        "Other code may repeat steps, so a queue that is kept for one release needs the one " +
-        `that last ran its tasks, or a fix with the same steps: ${each.join(", ")}`,
-    });
-  },
+  startLastRelease: (known: readonly QueueRelease[]): AdvisedStep =>
+    advisedStep("Start a worker for each queue that has none", { caution: releaseCaution(known) }),
+  startOwnWorker: (): AdvisedStep => advisedStep(START_OWN_WORKER, { connector: FOR_WORKERS }),
+  /** `own` are the queues whose tasks have `ownWorker`. `known` is about the others. */
+  startBothWorkers: (own: readonly string[], known: readonly QueueRelease[]): AdvisedStep =>
+    advisedStep(`${START_OWN_WORKER} for ${firstFew(own, 5)}, and a worker for each other queue`, {
+      ...(known.length > 0 && { caution: releaseCaution(known) }),
+    }),
+  addOwnWorker: (): AdvisedStep =>
+    advisedStep("Raise the concurrency of the application's own worker, or start one more", {
+      connector: FOR_WORKERS,
+    }),
   deployFix: (): AdvisedStep =>
     advisedStep("Deploy a release without this error on the queues that this one serves", {
-      connector: ". For the workers, run:",
+      connector: FOR_WORKERS,
       caution:
         "Roll back only if this release has changed no workflow's steps, or the workflows that " +
         "it has begun may pause or repeat a step",

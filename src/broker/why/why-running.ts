@@ -22,6 +22,7 @@ import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
 import { template } from "./changes.ts";
+import { OPERATING_STEPS } from "./operating-steps.ts";
 import { because, type RedactTask, type WhyReason, withDetails, withStep } from "./reason.ts";
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
 import type { StepSearch } from "./step-search.ts";
@@ -142,7 +143,8 @@ function outcomeOfExpiry({ state, cancel }: StoredTask, isAtNode: boolean): stri
 }
 
 /** What becomes of a task whose worker has neither a lease nor reclaimed it. */
-function whyWorkerGone({ state }: StoredTask, workers: readonly LiveWorker[], isAtNode: boolean) {
+function whyWorkerGone(task: StoredTask, workers: readonly LiveWorker[], isAtNode: boolean) {
+  const { spec, state } = task;
   const gone = `Its worker ${state?.worker} is gone`;
   const others = workers.some(({ concurrency }) => concurrency > 0);
   const remedy = others ? undefined : template("etask worker --app FILE");
@@ -154,5 +156,8 @@ function whyWorkerGone({ state }: StoredTask, workers: readonly LiveWorker[], is
   const next = others
     ? `another worker will ${verb} within seconds`
     : `no other worker is running to ${verb}`;
-  return because("worker-gone", `${gone}, and ${next}`, remedy);
+  const text = `${gone}, and ${next}`;
+  if (others || !spec.ownWorker) return because("worker-gone", text, remedy);
+  const reason = because("worker-gone", text, "etask workers list");
+  return { ...withStep(reason, OPERATING_STEPS.startOwnWorker()), needsOwnWorker: true as const };
 }

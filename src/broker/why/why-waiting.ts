@@ -32,6 +32,7 @@ import { sampleSubqueues } from "../limits/subqueue-limits.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { CHANGES, type CheckedRemedy, type ReadOnlyCommand, template } from "./changes.ts";
 import { holdersOf } from "./limit-holders.ts";
+import { OPERATING_STEPS } from "./operating-steps.ts";
 import { because, stalled, type WhyReason, withoutStep, withStep, withStepOf } from "./reason.ts";
 import { STALL_MS } from "./rules.ts";
 import { withStateOfHolders } from "./stalled-holders.ts";
@@ -120,7 +121,7 @@ export async function obstaclesTo(
     ...ofLimits,
     able.length > 0 && eligible.length === 0 && noIdleHostReason(able, now),
     eligible.length > 0 &&
-      (await busyReason(store, queue, { ...snapshot, workers: eligible }, ahead, now)),
+      (await busyReason(store, task, { ...snapshot, workers: eligible }, ahead, now)),
     settings.order === "strict" && ahead.first !== undefined && strictReason(queue, ahead.first),
     heldBackReason(eligible, running, needsIdleHost),
   ].filter((reason) => typeof reason === "object");
@@ -150,11 +151,12 @@ function noIdleHostReason(workers: readonly LiveWorker[], now: number): WhyReaso
 /** The reason if no worker has a free slot for a task of the queue. */
 async function busyReason(
   store: Store,
-  queue: string,
+  { spec, state }: StoredTask,
   { workers, running, settings, readsLeases }: QueueSnapshot,
   ahead: Ahead,
   now: number,
 ): Promise<WhyReason | undefined> {
+  const { queue } = positionOf(spec, state);
   const { concurrency: limit = Number.POSITIVE_INFINITY } = settings;
   const onWorkers = running.filter((task) => workers.some(({ id }) => id === task.worker));
   const ofQueue = onWorkers.filter((task) => task.queue === queue);
@@ -171,7 +173,9 @@ async function busyReason(
   const hanging = hangingText(workers);
   const text = `All slots are busy: ${counted(slots, "slot")} on ${whose}${hanging}${aheadText(ahead)}`;
   const remedy = template(`etask worker --app FILE --queue ${queue}`, "etask workers list");
-  const busy = because("places-taken", text, remedy);
+  const busy = spec.ownWorker
+    ? withStep(because("places-taken", text, "etask workers list"), OPERATING_STEPS.addOwnWorker())
+    : because("places-taken", text, remedy);
   const reason = hanging ? withStep(busy, TASK_STEPS.restartHungWorker()) : busy;
   return withStateOfHolders(store, reason, onWorkers, now, readsLeases);
 }

@@ -13,7 +13,7 @@ import { shellOption } from "../../base/text/shell-word.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { ageText } from "../../base/time/duration.ts";
 import { requireText } from "../../base/values/options.ts";
-import type { DeadLetter, ListOptions, Page } from "../../index.ts";
+import type { DeadLetter, ListOptions, Page, TaskView } from "../../index.ts";
 import { pagingOf, selectionOf } from "../../task/query/query.ts";
 import { type Found, searchTasks } from "../../task/query/search.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
@@ -140,9 +140,9 @@ async function printMatches<Item extends { readonly id: string }>(
 function printFailed(run: CommandRun): Promise<void> {
   let labels = new Map<string, string>();
   const fetchPage: FetchPage<DeadLetter> = async (page) => {
-    const found = await perform(run, "tasks.failed", { ...run.input, ...page });
+    const found: Page<DeadLetter> = await perform(run, "tasks.failed", { ...run.input, ...page });
     const newestFirst = found.items.toSorted((a, b) => Number(b.failedAt) - Number(a.failedAt));
-    const get = (id: string) => perform(run, "tasks.get", { id, at: page.at });
+    const get = (id: string): Promise<TaskView> => perform(run, "tasks.get", { id, at: page.at });
     if (!run.cli.output.json) labels = await readLabels(newestFirst, get);
     return found;
   };

@@ -17,7 +17,14 @@ export interface MissingWorker {
   /** The first statement of `text` and the rest, if it has several. */
   readonly headline?: string;
   readonly details?: readonly string[];
+  /** For a task with `ownWorker`: the next step, which `text` ends with. `remedy` only reads. */
+  readonly hint?: string;
+  readonly command?: string;
+  readonly needsOwnWorker?: true;
 }
+
+/** The next step for tasks with `ownWorker`, which `etask worker` cannot run. */
+export const START_OWN_WORKER = "Start the application's own program that has the worker";
 
 /** The workers that take tasks from a queue. */
 export function workersOf(workers: readonly LiveWorker[], queue: string): LiveWorker[] {
@@ -33,6 +40,7 @@ export function workersFor(
   const serving = workersOf(workers, queue);
   const able = serving.filter(({ kinds }) => canRun(kinds, spec.name));
   if (able.length > 0) return { able };
+  if (spec.ownWorker) return { able, missing: missingOwnWorker(queue, spec.name, serving) };
   const remedy = `etask worker --app FILE --queue ${queue}`;
   if (serving.length === 0) {
     const text = `No live worker serves queue ${queue}`;
@@ -42,6 +50,24 @@ export function workersFor(
   const headline = `No worker on queue ${queue} ${lack}`;
   const words = { text: `${headline}: ${fix}`, headline, details: [`To fix that, ${fix}`] };
   return { able, missing: { code: "unknown-kind", remedy, ...words } };
+}
+
+function missingOwnWorker(
+  queue: string,
+  name: string,
+  serving: readonly LiveWorker[],
+): MissingWorker {
+  const [code, headline] =
+    serving.length === 0
+      ? (["no-worker", `No live worker serves queue ${queue}`] as const)
+      : (["unknown-kind", `No worker on queue ${queue} knows the task ${name}`] as const);
+  const command = "etask workers list";
+  const words = {
+    text: `${headline}. ${START_OWN_WORKER}`,
+    headline,
+    hint: `${START_OWN_WORKER}.`,
+  };
+  return { code, ...words, remedy: command, command, needsOwnWorker: true };
 }
 
 /** A worker with other code may not fit the task's history. */

@@ -60,6 +60,9 @@ async function beatFinding({ world }: Stage) {
 export const WORKER_STEPS: OperatingCases<
   | "startWorker"
   | "deployTaskType"
+  | "startOwnWorker"
+  | "startBothWorkers"
+  | "addOwnWorker"
   | "restartWorkers"
   | "killWorker"
   | "checkSilentWorker"
@@ -91,6 +94,27 @@ export const WORKER_STEPS: OperatingCases<
       await deploy(stage, [reportOf(stage)]);
       await stage.skip("1s");
       expect(stage.effects).toEqual(["report"]);
+    },
+  },
+
+  startOwnWorker: {
+    "the program with the Worker is gone": {
+      file: "test/features/bullmq/advice.test.ts",
+      title: "bullmq: jobs without a Worker need the application's program",
+    },
+  },
+
+  startBothWorkers: {
+    "jobs and tasks both lack their workers": {
+      file: "test/features/bullmq/advice.test.ts",
+      title: "bullmq: the command for several queues leaves out those of Workers",
+    },
+  },
+
+  addOwnWorker: {
+    "a Worker is too slow for its jobs": {
+      file: "test/features/bullmq/advice.test.ts",
+      title: "bullmq: a busy Worker needs more concurrency",
     },
   },
 

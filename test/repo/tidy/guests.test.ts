@@ -244,6 +244,7 @@ test("tidy: etask/bullmq imports only the public entry, and a few modules of the
       "src/base/async/pending-calls.ts",
       "src/base/process/process-wide.ts",
       "src/base/time/clock.ts",
+      "src/base/time/duration.ts",
       "src/base/values/marks.ts",
       "src/base/values/random.ts",
     ]),

@@ -26,7 +26,7 @@ async function openBoth() {
   });
   const work = (processor: bull.Processor) =>
     new oldBull.Worker("mail", processor, { app: oldApp, concurrency: 5 });
-  return { theirs, ours, work };
+  return { theirs, ours, work, app, oldApp };
 }
 
 test("a scheduler keeps its times, and one job, whichever release upserts it", async () => {
@@ -69,4 +69,28 @@ test("a Beat of 0.10.0 adds the job that has waited for the running one", async 
     [1, 1],
     [2, 1],
   ]);
+});
+
+test("0.10.0 runs, edits and schedules jobs with their marks, and keeps those", async () => {
+  const { theirs, ours, work, app, oldApp } = await openBoth();
+  const labelOf = async (id: string | undefined) => (await app.tasks.why(`bull-mail.${id}`)).label;
+  const [marked, plain] = [
+    await ours.add("receipt", 1, { warnAfter: "1h" }),
+    await theirs.add("older", 1),
+  ];
+  await (await theirs.getJob(String(marked.id)))?.updateData(2);
+  expect((await app.tasks.why(`bull-mail.${marked.id}`)).reasons[0].needsOwnWorker).toBe(true);
+  // The second upsert changes nothing but the marks.
+  for (const queue of [theirs, ours]) {
+    await queue.upsertJobScheduler("s", { pattern: "0 0 29 2 *" }, { name: "digest" });
+  }
+  const name = String((await app.schedules.list()).items[0]?.name);
+  await oldApp.schedules.edit(name, { priority: 3 });
+  const worker = work(async ({ data }) => data);
+  expect([await marked.waitUntilFinished(), await plain.waitUntilFinished()]).toEqual([2, 1]);
+  await oldApp.schedules.trigger(name);
+  await worker.close();
+  const run = (await app.schedules.get(name))?.runs.at(-1);
+  expect([await labelOf(marked.id), await labelOf(plain.id)]).toEqual(["receipt", undefined]);
+  expect((await app.tasks.why(String(run?.id))).label).toBe("digest");
 });
