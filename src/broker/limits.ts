@@ -128,6 +128,7 @@ export class Limits {
         requireKeyed(name, storedKey, before);
         return withValueOfKey(before, storedKey, value);
       }
+      if (before.soleKey !== undefined) return withValueOfKey(before, before.soleKey, value);
       // `kept` marks an earlier value set by hand, which the new one replaces.
       const { kept: _kept, ...settings } = before;
       return { ...settings, ...value };

@@ -1,4 +1,5 @@
 /** Decides, by BullMQ's rules, what follows a processor's error, and tells etask. */
+import { LAST_ATTEMPT } from "../base/values/marks.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { isEtaskError } from "../index.ts";
 import { isUnrecoverable, UnrecoverableError } from "./errors.ts";
@@ -12,6 +13,10 @@ export function isFinalInEtask(error: Error): boolean {
   return isEtaskError(error) && Object(error).final === true;
 }
 
+function isLastAttempt({ attemptsMade, opts }: Job): boolean {
+  return attemptsMade + 1 >= (opts.attempts ?? 0);
+}
+
 /** The milliseconds before the job's next attempt; `undefined` if there is none. */
 export async function retryPauseMs(
   job: Job,
@@ -19,7 +24,7 @@ export async function retryPauseMs(
   strategy: BackoffStrategy | undefined,
 ): Promise<number | undefined> {
   const failures = job.attemptsMade + 1;
-  if (failures >= (job.opts.attempts ?? 0) || isFinalInEtask(error)) return undefined;
+  if (isLastAttempt(job) || isFinalInEtask(error)) return undefined;
   if (isUnrecoverable(error)) return undefined;
   const { type = "fixed", delay = 0, jitter = 0 } = backoffOf(job.opts) ?? {};
   let ms = delay * (1 - jitter * systemRandom.next());
@@ -32,8 +37,15 @@ export async function retryPauseMs(
   return ms === -1 ? undefined : Math.min(Math.max(0, Math.round(ms) || 0), JOB_PAUSE_MS_MAX);
 }
 
-/** A copy of the processor's error, with only these of etask's hints. */
-export function withHints(error: Error, hints: { final: boolean; retryAfterMs: number }): Error {
+/**
+ * A copy of the processor's error that tells etask what follows: a retry after `pauseMs`, or else
+ * a failure. etask's own count of attempts may differ from the job's, as after a manual retry.
+ */
+export function withHints(error: Error, job: Job, pauseMs: number | undefined): Error {
+  const hints =
+    isLastAttempt(job) && !isUnrecoverable(error)
+      ? { [LAST_ATTEMPT]: true }
+      : { final: pauseMs === undefined, retryAfterMs: pauseMs ?? 0 };
   const { name, message, stack, cause, code, status, statusCode, noAlert } = Object(error);
   const copy = new Error(message, cause === undefined ? {} : { cause });
   return Object.assign(copy, { name, stack, code, status, statusCode, noAlert }, hints);

@@ -1,6 +1,7 @@
 /**
  * Marks are settings that a layer on top of etask gives to all tasks of a type. They are no
  * options, so no call sets them. Specs store them, because their readers may lack the definition.
+ * A layer can also mark the key function of a limit, and an error.
  */
 
 /** The marks; `task/records/spec-record.ts` says what they mean. */
@@ -21,3 +22,9 @@ export function withMarks<Task extends object>(task: Task, marks: Marks): Task {
 export function marksOf(task: object): Marks | undefined {
   return (task as { readonly [MARKS]?: Marks })[MARKS];
 }
+
+/** A limit's key function has this property if it returns only that one key, or none. */
+export const SOLE_KEY: unique symbol = Symbol.for("etask.sole-key");
+
+/** An error has this property if a layer that counts attempts itself has none left. */
+export const LAST_ATTEMPT: unique symbol = Symbol.for("etask.last-attempt");

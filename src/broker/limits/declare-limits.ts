@@ -177,6 +177,7 @@ async function storeIf(
     after = allows(stored) ? withDefinition(limit, stored) : stored;
     // That tasks use the limit with keys is recorded even for an outdated definition.
     if (after && limit.keyed) after = { ...after, keyed: true };
+    if (after && limit.soleKey) after = { ...after, soleKey: limit.soleKey };
     return after;
   });
   if (before && after && kindText(before) !== kindText(after)) {

@@ -116,8 +116,9 @@ export async function viewLimits(
   const page = await new PageReader(store).range({ start, end }, { limit });
   const waiting = await countWaiting(store);
   const views = await mapConcurrent(page.entries, async (entry) => {
-    const settings = readOr(entry, decodeLimit);
-    if (!settings) return [];
+    const stored = readOr(entry, decodeLimit);
+    if (!stored || limitsNothing(stored, now)) return [];
+    const settings = asShown(stored);
     const name = nameOfKey(entry.key);
     const usage = await readUsage(store, name, settings, now);
     const counts = { ...usage, waiting: waiting.get(name) ?? 0, revision: entry.modRevision };
@@ -133,8 +134,9 @@ export async function viewLimit(
   name: string,
   now: number,
 ): Promise<LimitDetail | undefined> {
-  const { settings, revision } = await readLimit(store, name);
-  if (!settings) return undefined;
+  const { settings: stored, revision } = await readLimit(store, name);
+  if (!stored) return undefined;
+  const settings = asShown(stored);
   const { permits, complete: hasAllPermits } = await readPermits(store, name, settings, now);
   const waiting = await readWaitingByKey(store, name);
   const holders = await readHolders(store, name, permits);
@@ -180,6 +182,22 @@ export async function nextCapacityAt(store: Store, now: number): Promise<number 
   return all.length === 0 ? undefined : Math.min(...all);
 }
 
+/** A limit with a sole key is shown as one without keys that has the number of that key. */
+function asShown(settings: LimitSettings): LimitSettings {
+  if (settings.soleKey === undefined) return settings;
+  const { keyed: _keyed, keys: _keys, ...rest } = settings;
+  const { count, perMs } = numberFor(settings, settings.soleKey);
+  return { ...rest, count, ...(perMs !== undefined && { perMs }) };
+}
+
+/** Whether a limit is only a placeholder: its sole key has no other number, and no pause. */
+function limitsNothing(settings: LimitSettings, now: number): boolean {
+  if (settings.soleKey === undefined) return false;
+  const { count, perMs } = numberFor(settings, settings.soleKey);
+  const isPaused = Object.values(settings.paused ?? {}).some(({ until = Infinity }) => until > now);
+  return count === settings.count && perMs === settings.perMs && !isPaused;
+}
+
 /** The keys that are in use, are paused, or have their own number; the busiest first. */
 function keyViews(
   settings: LimitSettings,
@@ -195,7 +213,7 @@ function keyViews(
     const { count, perMs } = numberFor(settings, key);
     const { used, tasks } = holders.get(key) ?? { used: 0, tasks: [] };
     return {
-      key: shownKey(key),
+      key: key === settings.soleKey ? undefined : shownKey(key),
       count,
       ...(perMs !== undefined && { perMs }),
       paused: paused.get(key),

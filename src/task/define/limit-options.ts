@@ -10,8 +10,10 @@
  *
  * A `starts` limit with a `cost` is a *budget*: it adds up costs instead of counting starts.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
+import { SOLE_KEY } from "../../base/values/marks.ts";
 import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
 import { requireTaskName } from "../keys/names.ts";
@@ -139,7 +141,7 @@ export function successorLimitName(task: string): string {
 
 /** A limit as a definition declares it: without its key and cost, but with whether it has them. */
 export type DeclaredLimit = Omit<LimitRecord, "key" | "cost"> &
-  Pick<LimitSettings, "keyed" | "budget">;
+  Pick<LimitSettings, "keyed" | "soleKey" | "budget">;
 
 /**
  * The limits that a definition declares.
@@ -162,7 +164,9 @@ export function declaredLimits(
     if (declared.kind === "ready" && key === undefined) {
       throw new InvalidOptionsError(`${at}.ready requires a key: it controls how keys take turns.`);
     }
-    return key === undefined ? declared : { ...declared, keyed: true };
+    if (key === undefined) return declared;
+    const soleKey: string | undefined = Object(key)[SOLE_KEY];
+    return { ...declared, keyed: true, ...(soleKey && { soleKey }) };
   });
 }
 

@@ -12,11 +12,17 @@ const WARNINGS_MAX = 1_000;
 /** The names that were warned of, by store. The wrappers of a store share them (`originOf`). */
 const WARNED = new WeakMap<Store, Map<string, true>>();
 
+/** A layer wraps each input anew, and has its own rules for duplicates. */
+export function warnsOfDuplicate({ ownWorker }: SpecRecord): boolean {
+  return !ownWorker;
+}
+
 /**
  * Warns that a call's input is ignored. The call has used the id of an existing task, and so gets
  * that task, which has another input.
  */
 export function warnOfOtherInput(store: Store, call: SpecRecord, task: SpecRecord): void {
+  if (!warnsOfDuplicate(call)) return;
   const { id, name, input } = task;
   // An input that is still encoded (an envelope) cannot be compared.
   if (name !== call.name || isEnvelope(input) || isDeepStrictEqual(input, call.input)) return;

@@ -18,7 +18,7 @@ import { isUndoing, loopRound } from "../records/current.ts";
 import { decodeSpec } from "../records/decode.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
-import { warnOfOtherInput } from "./call-warnings.ts";
+import { warnOfOtherInput, warnsOfDuplicate } from "./call-warnings.ts";
 
 /** The request would have joined a task that is being cancelled or undone. Nothing was written. */
 export class TaskCancellingError extends EtaskError {
@@ -75,7 +75,7 @@ export function checkJoinWithOtherInput(
   task: StoredTask | undefined,
 ): void {
   requireNotCancelling(task, "Enqueue the new input with another id.");
-  if (!task) return;
+  if (!task || !warnsOfDuplicate(call)) return;
   if (task.state?.state !== "cancelled") warnOfOtherInput(store, call, task.spec);
   else publish("etask:task:joined-cancelled", { id: task.id, name: task.spec.name });
 }

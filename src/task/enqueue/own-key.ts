@@ -3,10 +3,12 @@
  * running task still holds that key, so the call creates nothing and returns the caller's own task.
  * That gets a warning. With `unique.replace` the call would cancel its own task, so it throws.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import type { SpecRecord } from "../records/records.ts";
 import type { StateRecord } from "../records/state-record.ts";
+import { warnsOfDuplicate } from "./call-warnings.ts";
 
 /**
  * Checks a call that was made from the handler of task `id`, which holds the call's `unique` key.
@@ -26,5 +28,5 @@ export function checkOwnKey(call: SpecRecord, id: string, state: StateRecord | u
         "other calls reset, use debounce instead of unique.",
     );
   }
-  publish("etask:task:joined-itself", { id, name });
+  if (warnsOfDuplicate(call)) publish("etask:task:joined-itself", { id, name });
 }

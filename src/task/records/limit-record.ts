@@ -70,6 +70,11 @@ const LIMIT_SETTINGS = {
   keys: "numbersByKey?",
   /** Pauses, for single keys or under `""` for all. */
   paused: "pausesByKey?",
+  /**
+   * The only key that tasks use. People see and set its number as that of the limit. The limit's
+   * own number then stands for no limit.
+   */
+  soleKey: "text?",
 } as const;
 
 /** `limit/{name}`: the current settings of a limit. */

@@ -1,0 +1,72 @@
+/** What etask shows of jobs and limiters is true. */
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { expect, onTestFinished, test } from "vitest";
+import { UnrecoverableError } from "../../../src/bullmq/index.ts";
+import { failAlways, openShop } from "./shop.ts";
+
+test("bullmq: a limiter is shown and changed as the limit of its queue", async () => {
+  const { world, app, add, work } = await openShop();
+  const listed = async () => (await app.limits.list()).items;
+  await add("none");
+  await work(async () => {});
+  await world.clock.advance("5s");
+  expect(await listed()).toEqual([]);
+  const limiter = { max: 10, duration: 60_000 };
+  await work(async () => {}, { limiter }, app);
+  for (let count = 0; count < 15; count += 1) await add("limited");
+  await world.clock.advance("10s");
+  const shown = { count: 10, perMs: 60_000, used: 10, waiting: 5 };
+  expect(await listed()).toMatchObject([{ ...shown, limit: "bull-mail", keyed: false }]);
+  expect((await app.limits.get("bull-mail")).perKey).toMatchObject([{ ...shown, key: undefined }]);
+  await world.drive(app.limits.set("bull-mail", { starts: "12/1m" }));
+  await world.clock.advance("10s");
+  expect(await listed()).toMatchObject([{ count: 12, used: 12, waiting: 3 }]);
+});
+
+test("bullmq: only an error that rules out further attempts is not retryable", async () => {
+  const { world, app, queue, add, work } = await openShop();
+  await work(async ({ name }) => {
+    if (name === "final") throw new UnrecoverableError("Never.");
+    return failAlways();
+  });
+  const ids = [await add("once"), await add("twice", { attempts: 2, jobId: "t" })];
+  ids.push(await add("final", { attempts: 2 }));
+  const ends = async () => {
+    await world.clock.advance("5s");
+    const tasks = await Promise.all(ids.map((id) => app.tasks.get(id)));
+    return tasks.map((task) => `${task?.reason} ${task?.attempt}`);
+  };
+  expect(await ends()).toEqual(["error 1", "error 2", "no-retry 1"]);
+  expect((await app.tasks.why("bull-mail.t")).reasons[0].text).toContain("no attempts are left");
+  // As in BullMQ, a manual retry gives one more attempt.
+  await world.drive(queue.getJob("t").then((job) => job?.retry()));
+  expect((await ends())[1]).toBe("error 3");
+});
+
+test("bullmq: a duplicate is no cause for a warning", async () => {
+  const warned: unknown[] = [];
+  const note = (_: unknown, name: unknown) => void warned.push(name);
+  for (const event of ["input-ignored", "joined-cancelled", "joined-itself"]) {
+    subscribe(`etask:task:${event}`, note);
+    onTestFinished(() => void unsubscribe(`etask:task:${event}`, note));
+  }
+  const { world, app, queue, add, work } = await openShop();
+  const id = await add("a", { jobId: "same" });
+  await add("a", { jobId: "same", priority: 1 });
+  await world.drive(
+    queue.addBulk([1, 2].map((data) => ({ name: "b", data, opts: { jobId: "b" } }))),
+  );
+  await world.drive(app.tasks.cancel(id));
+  await add("a", { jobId: "same", priority: 2 });
+  const deduplication = { id: "d" };
+  await add("again", { deduplication });
+  await work(
+    async ({ name }) => name === "again" && (await queue.add(name, {}, { deduplication })).id,
+    {},
+    app,
+  );
+  await world.clock.advance("5s");
+  expect(warned).toEqual([]);
+  for (const input of [1, 2]) await world.drive(app.tasks.enqueue("plain", input, { id: "p" }));
+  expect(warned).toEqual(["etask:task:input-ignored"]);
+});
