@@ -4,6 +4,7 @@
  */
 import { processWide } from "../base/process/process-wide.ts";
 import { type App, type AppOptions, createApp, InvalidOptionsError } from "../index.ts";
+import { warn } from "./refusals.ts";
 
 /** An app, and the function that ends its use. */
 export interface AppInUse {
@@ -16,7 +17,17 @@ interface SharedApp {
   users: number;
 }
 
-const chosen = processWide<{ app?: AppInUse["app"] | undefined }>("bullmq-app", () => ({}));
+interface Choice {
+  app?: AppInUse["app"] | undefined;
+  hasUsedEnv?: true;
+  hasWarned?: true;
+}
+
+const LATE_APP =
+  "useApp was called after a Queue, Worker or QueueEvents had opened ETASK_STORE. Those do not " +
+  "use this app, or its alerts and codec. Call useApp in a module that you import first.";
+
+const chosen = processWide<Choice>("bullmq-app", () => ({}));
 /** The apps on `ETASK_STORE`, by URL. Each closes with its last user. */
 const shared = processWide("bullmq-apps", () => new Map<string, SharedApp>());
 
@@ -26,6 +37,9 @@ const shared = processWide("bullmq-apps", () => new Map<string, SharedApp>());
  */
 export function useApp(app: App | PromiseLike<App> | undefined): void {
   chosen.app = app;
+  if (!app || !chosen.hasUsedEnv || chosen.hasWarned) return;
+  chosen.hasWarned = true;
+  warn(LATE_APP);
 }
 
 /** Whether a store's URL is that of an etcd. */
@@ -56,6 +70,7 @@ export function acquireApp(given: App | PromiseLike<App> | undefined): AppInUse 
   const entry = shared.get(url) ?? { app: openApp(url), users: 0 };
   shared.set(url, entry);
   entry.users += 1;
+  chosen.hasUsedEnv = true;
   const release = async () => {
     entry.users -= 1;
     if (entry.users > 0) return;
