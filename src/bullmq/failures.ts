@@ -42,13 +42,11 @@ export async function retryPauseMs(
  * a failure. etask's own count of attempts may differ from the job's, as after a manual retry.
  */
 export function withHints(error: Error, job: Job, pauseMs: number | undefined): Error {
-  const hints =
-    isLastAttempt(job) && !isUnrecoverable(error)
-      ? { [LAST_ATTEMPT]: true }
-      : { final: pauseMs === undefined, retryAfterMs: pauseMs ?? 0 };
+  const hints = { final: pauseMs === undefined, retryAfterMs: pauseMs ?? 0 };
+  const isLast = { [LAST_ATTEMPT]: isLastAttempt(job) && !isUnrecoverable(error) };
   const { name, message, stack, cause, code, status, statusCode, noAlert } = Object(error);
   const copy = new Error(message, cause === undefined ? {} : { cause });
-  return Object.assign(copy, { name, stack, code, status, statusCode, noAlert }, hints);
+  return Object.assign(copy, { name, stack, code, status, statusCode, noAlert }, hints, isLast);
 }
 
 const STALLED_JOBS_MAX = 10_000;

@@ -26,5 +26,5 @@ export function marksOf(task: object): Marks | undefined {
 /** A limit's key function has this property if it returns only that one key, or none. */
 export const SOLE_KEY: unique symbol = Symbol.for("etask.sole-key");
 
-/** An error has this property if a layer that counts attempts itself has none left. */
+/** True in a final error if a layer, which counts attempts itself, has none left. */
 export const LAST_ATTEMPT: unique symbol = Symbol.for("etask.last-attempt");

@@ -62,7 +62,7 @@ test("bullmq: a limiter leaves the declared number of the limit, so that no app 
   const { app, work } = await open();
   await work(async () => {}, { limiter: { max: 9, duration: 200 } }).waitUntilReady();
   await expect
-    .poll(() => app.limits.get("bull-mail"))
+    .poll(() => app.limits.settings("bull-mail"))
     .toMatchObject({ count: 1_000, keys: { limiter: { count: 9, perMs: 200 } } });
 });
 
