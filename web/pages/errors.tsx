@@ -126,7 +126,7 @@ function Where({ of: { name, label, queues, first, last } }: { readonly of: Erro
       {label && (
         <>
           {" "}
-          (<bdi class="task-label">{label}</bdi>)
+          (<strong dir="auto">{label}</strong>)
         </>
       )}
       , first <Ago at={first} />

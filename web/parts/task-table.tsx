@@ -154,7 +154,7 @@ function Row({
           </span>
         )}
       </td>
-      <td class="name" title={row.label ? `${row.label} (${name})` : name}>
+      <td class="name" title={name}>
         <span>{row.label ?? name}</span>
         <Tags of={row.tags} />
       </td>

@@ -24,11 +24,11 @@ const CHAT_MARKUP = /[@#<](?=\S)|:(?=\/\/)|\.(?=\p{L}{2})|\](?=\()/gu;
 /** The messages of an error and its causes, as text that mentions nobody and links nowhere. */
 export function quoteOf(failure: TaskFailure): string {
   // compat(data): 0.7.0 stored messages with the passwords of their URLs.
-  return quoted(messageOf(insideSteps(failure)));
+  return quoteOfText(messageOf(insideSteps(failure)));
 }
 
 /** Any text of users, in the same way. */
-export function quoted(text: string): string {
+export function quoteOfText(text: string): string {
   const short = shortened(withoutUrlPasswords(text).trim(), QUOTE_LENGTH_MAX);
   return short.replace(CHAT_MARKUP, "$&\u200b");
 }

@@ -38,7 +38,7 @@ test("jobs are listed by their names, also in a queue with a long name", async (
     expect(narrowest, `${width}`).toBeGreaterThan(100);
     expect(await page.evaluate(JUDGE), `${width}`).toEqual({ violations: [], tooWide: 0 });
     await goTo(page, "errors");
-    await page.locator(".task-label").waitFor();
+    await page.locator(".errors").getByText("(password-reset)").waitFor();
     expect(await page.evaluate(JUDGE), `${width}`).toEqual({ violations: [], tooWide: 0 });
   }
   for (const { id, input } of (await app.tasks.list()).items) {

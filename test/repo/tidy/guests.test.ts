@@ -96,6 +96,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "query/search",
     "read/as-of",
     "read/current-revision",
+    "read/label",
     "read/live-agents",
     "read/live-workers",
     "read/locate-task",
