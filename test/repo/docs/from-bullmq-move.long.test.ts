@@ -125,6 +125,20 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
     }
   });
 
+  test("takes jobs with debounce, and with ids that BullMQ refuses, back to Redis", async () => {
+    const { evaluate, move } = await setUp();
+    await evaluate(
+      program(`
+        const mail = open("mail", etask);
+        for (const jobId of ["7", "moved-7", "-7"]) await mail.add("same", 1, { jobId });
+        for (const id of ["a", "b"]) await mail.add("send", id, { debounce: { id } });
+      `),
+    );
+    await move("to-redis mail");
+    const count = program(`console.log(await open("mail").getWaitingCount());`);
+    expect(await evaluate(count)).toBe("5\n");
+  });
+
   test("a job of addBulk with repeat moves only if BullMQ would run it once", async () => {
     const { evaluate, move, refusal } = await setUp();
     await evaluate(

@@ -11,7 +11,8 @@ export function program(body: string): string {
     const connection = new Redis(process.env.REDIS_URL, { maxRetriesPerRequest: null });
     const HOUR = 3_600_000;
     const opened = [];
-    const open = (name, { Queue } = bullmq) => opened[opened.push(new Queue(name, { connection })) - 1];
+    const open = (name, { Queue } = bullmq) =>
+      opened[opened.push(new Queue(name, { connection })) - 1];
     /** Runs the next job of a queue on BullMQ: it fails with a text, and else completes. */
     async function runNext(name, failure) {
       const worker = new bullmq.Worker(name, null, { connection });
@@ -59,7 +60,9 @@ export const FILL = program(`
   await mail.add("send", "urgent", { priority: 1, deduplication: { id: "one" } });
   await mail.add("send", "throttled", { deduplication: { id: "two", ttl: HOUR } });
   await mail.addBulk(Array.from({ length: 110 }, (_, data) => ({ name: "bulk", data })));
-  const kept = { removeOnComplete: true, removeOnFail: { count: 5 }, keepLogs: 3, stackTraceLimit: 2 };
+  const kept = {
+    removeOnComplete: true, removeOnFail: { count: 5 }, keepLogs: 3, stackTraceLimit: 2,
+  };
   await mail.add("send", "custom", { jobId: "ada", ...kept });
   const timestamp = Date.now() - 5 * HOUR;
   const postponed = await mail.add("send", "postponed", { timestamp, delay: 6 * HOUR });
@@ -92,10 +95,14 @@ export const DESCRIBE = program(`
     id: decodeURIComponent(id.replace("moved-", "")), name, data, priority,
     due: inHours(await dueOf({ id, ...job })),
     attempts: Math.max(1, (opts.attempts || 1) - job.attemptsMade),
-    options: [opts.backoff, opts.removeOnComplete, opts.removeOnFail, opts.keepLogs, opts.stackTraceLimit],
+    options: [
+      opts.backoff, opts.removeOnComplete, opts.removeOnFail, opts.keepLogs, opts.stackTraceLimit,
+    ],
   });
-  const describeScheduler = ({ key, name, pattern, every, tz, next, endDate, limit, template }) =>
-    ({ key, name, pattern, every, tz, next, endDate, limit, template: [template.data, template.opts?.attempts] });
+  const describeScheduler = ({ key, name, pattern, every, tz, next, endDate, limit, template }) => ({
+    key, name, pattern, every, tz, next, endDate, limit,
+    template: [template.data, template.opts?.attempts],
+  });
 
   async function describe(library, dueOf) {
     const [mail, reports] = [open("mail", library), open("reports", library)];
