@@ -14,9 +14,9 @@ export interface NewJob {
 
 /** Checks a job, and copies its data as it is now. */
 export function newJob(name: string, data: unknown, given: JobsOptions): NewJob {
-  const { tx, debounce } = given;
-  // `debounce` is BullMQ 5's earlier name for `deduplication`.
-  const named = debounce && !given.deduplication ? { ...given, deduplication: debounce } : given;
+  const { tx, debounce, deduplication = debounce } = given;
+  // `debounce` is BullMQ 5's earlier name for `deduplication`, and is stored under the later one.
+  const named = debounce ? { ...given, debounce: undefined, deduplication } : given;
   checkJobOptions(named);
   const opts = tx === undefined ? named : { ...named, tx: undefined };
   if (opts.sizeLimit && Buffer.byteLength(JSON.stringify(data) ?? "") > opts.sizeLimit) {

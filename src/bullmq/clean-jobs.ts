@@ -16,8 +16,8 @@ export async function cleanJobs(
 ): Promise<string[]> {
   const newest = systemClock.now() - amountOf("grace", grace);
   const countMax = Math.ceil(amountOf("limit", limit)) || Infinity;
-  const isOld = (task: TaskView) =>
-    Number(task.finishedAt ?? task.startedAt ?? task.createdAt) <= newest;
+  const isOld = ({ finishedAt, startedAt, input, createdAt }: TaskView) =>
+    Number(finishedAt ?? startedAt ?? jobInputOf(input).timestamp ?? createdAt) <= newest;
   const isByAge = type === "completed" || type === "failed";
   const ids: string[] = [];
   if (isByAge) await queue.trimmer.flush();

@@ -26,6 +26,7 @@ export {
   Repeat,
   Scripts,
 } from "./missing.ts";
+export * from "./missing-exports.ts";
 export { type MoveJobsOptions, type MoveReport, moveJobs } from "./move/move-jobs.ts";
 export type * from "./other-types.ts";
 export type { Processor } from "./processing.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Job, JobsOptions } from "../../../src/bullmq/index.ts";
+import { type Job, type JobsOptions, PRIORITY_LIMIT } from "../../../src/bullmq/index.ts";
 import { Priorities, settingsOf } from "../../../src/bullmq/job-options.ts";
 import { gate, next, open } from "./quick.ts";
 
@@ -65,6 +65,28 @@ test.each([
   const dueAt = (await app.tasks.get(`bull-mail.${id}`))?.dueAt;
   expect(dueAt && Math.round((Number(dueAt) - Date.now()) / HOUR)).toBe(expected);
   if (timestamp) expect((await queue.getJob(id))?.timestamp).toBe(timestamp);
+});
+
+test("bullmq: clean takes a job's age from its timestamp", async () => {
+  const { queue } = await open();
+  const { id } = await queue.add("old", {}, { timestamp: Date.now() - 2 * HOUR });
+  await queue.add("new", {});
+  expect(await queue.clean(HOUR, 0, "wait")).toEqual([id]);
+});
+
+test("bullmq: debounce is stored as deduplication, and its id has both names", async () => {
+  const { queue } = await open();
+  await queue.add("a", {}, { debounce: { id: "d" } });
+  const [job] = await queue.getWaiting();
+  expect(job).toMatchObject({ debounceId: "d", deduplicationId: "d" });
+  expect(job?.opts).toEqual({ attempts: 0, deduplication: { id: "d" } });
+});
+
+test("bullmq: PRIORITY_LIMIT is BullMQ's, and one more is accepted", async () => {
+  const { queue } = await open();
+  await queue.add("a", {}, { priority: PRIORITY_LIMIT + 1 });
+  await expect(queue.add("a", {}, { priority: PRIORITY_LIMIT + 2 })).rejects.toThrow("priority");
+  expect(PRIORITY_LIMIT).toBe(2_097_151);
 });
 
 test("bullmq: a timestamp must be a number", async () => {
