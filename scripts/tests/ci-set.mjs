@@ -27,6 +27,8 @@ export const CORE = [
   "test/system/compat/previous-programs.long.test.ts",
   "test/repo/package/package.long.test.ts",
   "test/features/cli/first-hour.long.test.ts",
+  "test/features/bullmq/judge.long.test.ts",
+  "test/features/bullmq/scenarios.long.test.ts",
   "test/system/sim/modes.test.ts",
   "test/system/cost/costs.long.test.ts",
 ];

@@ -8,7 +8,15 @@ import { createDeferred } from "../../../../src/base/async/deferred.ts";
 import type { Queue, QueueEvents, QueueOptions, Worker } from "../../../../src/bullmq/index.ts";
 import { HANG_MS } from "../../../support/hang.ts";
 import { type Library, Processor, type ScriptedJob } from "./processor.ts";
-import { LONG_MS, type NewJob, type Options, type Script, type Step } from "./programs.ts";
+import {
+  LONG_MS,
+  type NewJob,
+  type Options,
+  type Program,
+  type Script,
+  type Step,
+  type Version,
+} from "./programs.ts";
 
 const STATES = ["waiting", "prioritized", "delayed", "active", "completed", "failed"] as const;
 const POLL_MS = 5;
@@ -26,16 +34,17 @@ export interface Stage {
 }
 
 /** What is the same on both libraries. */
-export interface Setup {
+export interface Setup extends Omit<Program, "steps"> {
   readonly name: string;
-  readonly ordered: boolean;
-  readonly limited: boolean;
+  readonly version: Version;
   readonly defaults: Options;
 }
 
 export class Player implements AsyncDisposable {
   readonly #stage: Stage;
+  readonly #version: Version;
   readonly #ordered: boolean;
+  readonly #rotating: boolean;
   readonly #limited: boolean;
   readonly #queue: Queue<Script>;
   readonly #events: QueueEvents;
@@ -48,17 +57,19 @@ export class Player implements AsyncDisposable {
   /** The label of each id: the id if the program gave it, or else the tag of its job. */
   readonly #labels = new Map<string, string>();
   readonly #heard: { readonly id: string; readonly event: string }[] = [];
-  readonly #counts = { byWorkers: 0, ended: 0, byQueue: 0, closes: 0 };
+  readonly #counts = { ended: 0, byQueue: 0, closes: 0 };
   #paused = false;
 
-  constructor(stage: Stage, { name, ordered, limited, defaults }: Setup) {
+  constructor(stage: Stage, { name, version, ordered, rotating, limited, defaults }: Setup) {
     const queueOptions = { ...stage.options, defaultJobOptions: defaults };
     const { library, options } = stage;
     this.#stage = stage;
+    this.#version = version;
     this.#ordered = ordered;
+    this.#rotating = rotating;
     this.#limited = limited;
     this.#queue = new library.Queue<Script>(name, queueOptions);
-    this.#processor = new Processor(library, this.#queue, ordered);
+    this.#processor = new Processor(library, this.#queue, ordered && !rotating);
     this.#scheduled = new library.Queue(`${name} scheduled`, queueOptions);
     this.#scheduledWorker = new library.Worker(`${name} scheduled`, async () => {}, options);
     this.#scheduledWorker.on("completed", (job) => {
@@ -70,16 +81,28 @@ export class Player implements AsyncDisposable {
 
   /** A job's events count at its end, since only then it is certain that all have come. */
   #listenToQueue(): void {
-    const histories = new Map<string, string[]>();
-    this.#events.on("added", ({ jobId, name }) => histories.set(jobId, [`added ${name}`]));
+    const histories = new Map<string, { events: string[]; starts: number }>();
+    this.#events.on("added", ({ jobId, name }) => {
+      histories.set(jobId, { events: [`added ${name}`], starts: 0 });
+    });
     for (const event of ["waiting", "active", "delayed"] as const) {
-      this.#events.on(event, ({ jobId }: { jobId: string }) => histories.get(jobId)?.push(event));
+      this.#events.on(event, ({ jobId }: { jobId: string }) => {
+        const history = histories.get(jobId);
+        history?.events.push(event);
+        if (history && event === "active") history.starts += 1;
+      });
     }
     const end = (jobId: string, event: string, outcome: unknown) => {
       this.#counts.byQueue += 1;
-      const history = histories.get(jobId)?.splice(0);
+      const { otherwiseDelayed, runsById } = this.#processor;
+      const { events = [], starts = 0 } = histories.get(jobId) ?? {};
+      const skipped = otherwiseDelayed.has(jobId) && "delayed";
+      const kept = events.splice(0).filter((each) => each !== skipped);
+      // Difference: a job that is taken ahead and given back has these two once more.
+      const history = kept.join().replaceAll(/(waiting,active)(,waiting,active)+/g, "$1");
+      const missedStarts = Math.max(0, (runsById.get(jobId) ?? 0) - starts);
       // Difference: with a limiter, there may be further events.
-      this.#hear(jobId, `queue: ${event}`, outcome, this.#limited || history);
+      this.#hear(jobId, `queue: ${event}`, outcome, this.#limited || history, missedStarts);
     };
     this.#events.on("completed", ({ jobId, returnvalue }) => end(jobId, "completed", returnvalue));
     this.#events.on("failed", ({ jobId, failedReason }) => end(jobId, "failed", failedReason));
@@ -154,7 +177,7 @@ export class Player implements AsyncDisposable {
 
   #expect({ data, opts }: NewJob): void {
     if (opts.jobId !== undefined) this.#labels.set(opts.jobId, opts.jobId);
-    if (opts.delay === LONG_MS) this.#processor.parked.add(data.tag);
+    if (opts.delay === LONG_MS && !opts.timestamp) this.#processor.parked.add(data.tag);
   }
 
   #know(job: ScriptedJob): ScriptedJob {
@@ -179,7 +202,9 @@ export class Player implements AsyncDisposable {
     const choices = fitting.length > 0 && pick % 5 > 0 ? fitting : all;
     const job = choices[pick % choices.length]?.job;
     if (job === undefined) return "there is no job";
-    if (act === "retry" && isUnique(job)) return "omitted";
+    // Difference: as in BullMQ 6, the job keeps its priority.
+    const losesPriority = this.#version === 5 && job.priority > 0;
+    if (act === "retry" && (isUnique(job) || losesPriority)) return "omitted";
     const outcome = await job[act]().then(
       () => "done",
       () => "refused",
@@ -207,14 +232,15 @@ export class Player implements AsyncDisposable {
     worker.on("progress", (job, progress) => this.#hear(job.id, "worker: progress", progress));
     worker.on("error", (error) => this.#hear("none", "worker: error", error.message));
     worker.on("completed", (job, value) => {
-      this.#counts.byWorkers += 1;
+      this.#processor.counts.heard += 1;
       this.#counts.ended += 1;
       this.#hear(job.id, "worker: completed", value, job.attemptsMade);
     });
     worker.on("failed", (job, { name, message }) => {
-      this.#counts.byWorkers += 1;
+      this.#processor.counts.heard += 1;
       const isLast = (job?.attemptsMade ?? 0) >= (job?.opts.attempts ?? 0);
-      if (isLast || name === "UnrecoverableError") this.#counts.ended += 1;
+      const isFinal = name === "UnrecoverableError" || message.endsWith("discarded");
+      if (isLast || isFinal) this.#counts.ended += 1;
       this.#hear(job?.id, "worker: failed", name, message, job?.attemptsMade, job?.failedReason);
     });
     this.#workers.push(worker);
@@ -263,7 +289,7 @@ export class Player implements AsyncDisposable {
   async #unsettled(): Promise<string | undefined> {
     const { counts, parked } = this.#processor;
     const { begun } = counts;
-    if (this.#counts.byWorkers < counts.reported) return "a job runs, or its event is missing";
+    if (counts.heard < counts.reported) return "a job runs, or its event is missing";
     const works = this.#workers.length > 0 && !this.#paused;
     for (const { job, state } of works ? await this.#jobs() : []) {
       const rests = state === "delayed" && parked.has(job.data.tag);
@@ -278,10 +304,14 @@ export class Player implements AsyncDisposable {
   async #observe(): Promise<Record<string, unknown>> {
     const queue = this.#queue;
     const runs = this.#processor.runs.splice(0);
+    const tags = runs.map(({ tag }) => tag);
+    // Difference: the jobs that come back at once go last, but in any order among themselves.
+    const order = tags.map((tag, index) => (tags.indexOf(tag) === index ? tag : "again"));
     const seen: Record<string, unknown> = {
-      order: this.#ordered ? runs.map(({ tag }) => tag) : undefined,
+      order: this.#ordered ? order : undefined,
       paused: await queue.isPaused(),
-      counts: await queue.getJobCounts(...STATES),
+      counts: countsAsIn6(await queue.getJobCounts()),
+      count: await queue.count(),
       ticks: this.#scheduledRuns.splice(0),
       schedulers: (await this.#scheduled.getJobSchedulers())
         .map(({ key, name, every, pattern, tz, template }) =>
@@ -295,7 +325,8 @@ export class Player implements AsyncDisposable {
     for (const { tag, saw } of runs) append(`runs of ${tag}`, saw);
     const heard = this.#heard.splice(0);
     // A job that comes back at once may start before its failure is announced.
-    if (!this.#ordered) heard.sort((one, other) => one.event.localeCompare(other.event));
+    if (!this.#ordered || this.#rotating)
+      heard.sort((one, other) => one.event.localeCompare(other.event));
     for (const { id, event } of heard) {
       append(`${event.startsWith('["queue') ? "queue" : "worker"} on ${this.#label(id)}`, event);
     }
@@ -303,7 +334,8 @@ export class Player implements AsyncDisposable {
       const jobs = await queue.getJobs([state]);
       const labels = jobs.map(({ id }) => this.#label(id));
       // Difference: lists may misplace waiting jobs that have a custom id or were retried.
-      const isExact = hasEnded(state) || !jobs.some((job) => job.opts.jobId || job.attemptsMade);
+      const isPlain = !jobs.some((job) => job.opts.jobId || job.attemptsMade);
+      const isExact = hasEnded(state) ? !this.#rotating : isPlain;
       const hasOrder = this.#ordered && state !== "delayed" && isExact;
       seen[`list of ${state}`] = hasOrder ? labels : labels.sort();
     }
@@ -316,6 +348,7 @@ export class Player implements AsyncDisposable {
   async #describe(job: ScriptedJob, state: string): Promise<object> {
     const { name, data, attemptsMade, progress, returnvalue, failedReason } = job;
     const { attempts, backoff, priority, removeOnComplete, removeOnFail } = job.opts;
+    const { timeout, timestamp } = job.opts as Options;
     return {
       state,
       name,
@@ -324,7 +357,9 @@ export class Player implements AsyncDisposable {
       progress,
       returnvalue,
       failedReason,
-      opts: { attempts, backoff, priority, removeOnComplete, removeOnFail },
+      opts: { attempts, backoff, priority, removeOnComplete, removeOnFail, timeout },
+      timestamp: timestamp && job.timestamp,
+      deduplicationId: job.deduplicationId,
       processed: Boolean(job.processedOn),
       finished: Boolean(job.finishedOn),
       logs: data.reports && (await this.#queue.getJobLogs(String(job.id))),
@@ -338,7 +373,13 @@ function hasEnded(state: string): boolean {
 
 /** Difference: the retry of such a job takes its deduplication id again. */
 function isUnique({ opts }: ScriptedJob): boolean {
-  return opts.deduplication !== undefined && opts.deduplication.ttl === undefined;
+  const deduplication = opts.deduplication ?? opts.debounce;
+  return deduplication !== undefined && deduplication.ttl === undefined;
+}
+
+/** Difference: as in BullMQ 6, the jobs of a paused queue count as waiting. */
+function countsAsIn6({ paused = 0, waiting = 0, ...others }: Record<string, number>): object {
+  return { ...others, waiting: waiting + paused };
 }
 
 /** Waits until `obstacle` names none. @throws Error with the last one, if that is a hang. */

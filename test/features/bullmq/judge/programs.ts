@@ -6,9 +6,15 @@ import { createSeededRandom } from "../../../../src/testing/seeded-random.ts";
 
 export const LONG_MS = 86_400_000;
 export const SHORT_MS = 15;
+const LONG_AGO = Date.UTC(2020, 0);
+
+/** A major version of BullMQ. */
+export type Version = 5 | 6;
 
 /** What a processor does in one run of a job. */
-export type Act = "return" | "throw" | "giveUp" | "postpone" | "park" | "rateLimit" | "hold";
+export type Act = "return" | "hold" | Failure | Move;
+type Failure = "throw" | "throwOwnRateLimit" | "giveUp" | "giveUpByName" | "discard";
+type Move = "requeue" | "postpone" | "park" | "moveToWait" | "rateLimit";
 
 /** A job's data. After its `acts`, the processor returns `value`. */
 export interface Script {
@@ -17,17 +23,23 @@ export interface Script {
   readonly value?: unknown;
   /** Each run reports its progress and logs a line. */
   readonly reports?: boolean;
+  /** Each run adds its turn with `updateData`. */
+  readonly turns?: readonly number[];
 }
 
 export interface Options {
   readonly jobId?: string;
   readonly delay?: number;
+  readonly timestamp?: number;
   readonly priority?: number;
   readonly attempts?: number;
   readonly backoff?: number | { readonly type: "fixed" | "exponential"; readonly delay: number };
   readonly removeOnComplete?: boolean | number | { readonly count: number };
   readonly removeOnFail?: boolean | number | { readonly count: number };
   readonly deduplication?: { readonly id: string; readonly ttl?: number };
+  readonly debounce?: Options["deduplication"];
+  /** An option of Bull, which BullMQ ignores. */
+  readonly timeout?: number;
 }
 
 export interface NewJob {
@@ -53,9 +65,11 @@ export type Step =
 type CleanedState = "completed" | "failed" | "delayed" | "wait" | "prioritized";
 
 export interface Program {
-  /** One job runs at a time, and none comes back by itself, so the order of runs is determined. */
+  /** One job runs at a time, and none comes back after a pause, so the order is determined. */
   readonly ordered: boolean;
-  /** Its workers have a limiter, which `rateLimit` needs. */
+  /** In order, but jobs come back at once. There are no priorities, by which those would jump. */
+  readonly rotating: boolean;
+  /** Its workers have a limiter. */
   readonly limited: boolean;
   readonly steps: readonly Step[];
 }
@@ -69,24 +83,28 @@ const REPEATS: readonly Repeat[] = [
   { pattern: "0 9 29 2 *", tz: "Europe/Berlin" },
 ];
 
-/** The same program for the same seed. */
-export function programOf(seed: number): Program {
-  const writer = new Writer(seed);
-  const { ordered, limited } = writer;
-  return { ordered, limited, steps: Array.from({ length: STEPS }, () => writer.step()) };
+/** The same program for the same seed and version. Four seeds in a row have all kinds. */
+export function programOf(seed: number, version: Version): Program {
+  const writer = new Writer(seed, version);
+  const { ordered, rotating, limited } = writer;
+  return { ordered, rotating, limited, steps: Array.from({ length: STEPS }, () => writer.step()) };
 }
 
 class Writer {
   readonly ordered: boolean;
   readonly limited: boolean;
+  readonly rotating: boolean;
+  readonly #version: Version;
   readonly #next: () => number;
   #tags = 0;
   #workers = 0;
   #removals = 0;
   #paused = false;
 
-  constructor(seed: number) {
-    this.#next = createSeededRandom(seed).next;
+  constructor(seed: number, version: Version) {
+    this.#next = createSeededRandom(seed * 10 + version).next;
+    this.#version = version;
+    this.rotating = seed % 4 === 0;
     this.ordered = seed % 2 === 0;
     this.limited = seed % 4 === 1;
   }
@@ -148,6 +166,8 @@ class Writer {
           "wait",
           "prioritized",
         ] as const);
+        // Difference: as in BullMQ 6, the jobs of a paused queue count as waiting.
+        if (state === "wait" && this.#paused && this.#version === 5) return undefined;
         return { do: kind, state, graceMs: this.#oneOf([0, 0, 3 * LONG_MS]) };
       }
       case "schedule":
@@ -164,53 +184,65 @@ class Writer {
   }
 
   #bulk(): NewJob[] {
-    const jobs = Array.from({ length: this.#oneOf([0, 2, 3, 5]) }, () => this.#job());
-    if (!this.#working) return jobs;
-    // A worker may end the first job before the last one is added.
-    return jobs.map(({ opts: { jobId, deduplication, priority, ...opts }, ...job }) => ({
+    const length = this.#oneOf([0, 2, 3, 5]);
+    if (!this.#working) return Array.from({ length }, () => this.#job());
+    // A worker may end the first job, or put it back, before the last one is added.
+    const jobs = Array.from({ length }, () => this.#job(!this.ordered));
+    return jobs.map(({ opts: { jobId, deduplication, debounce, priority, ...opts }, ...job }) => ({
       ...job,
       opts,
     }));
   }
 
-  #job(): NewJob {
-    const opts = this.#options();
-    const acts: Act[] = ["return", "throw", "throw", "throw", "giveUp"];
-    // Difference: a job that was moved keeps its place in the queue.
-    if (!this.ordered) acts.push("postpone", "park");
-    // BullMQ takes a rate-limited job with a priority again only after seconds.
-    if (this.limited && opts.priority === undefined) acts.push("rateLimit");
+  #job(comesBack = this.rotating || !this.ordered): NewJob {
+    const opts = this.#options(comesBack);
+    const acts: Act[] = ["return", "throw", "throw", "throw", "throwOwnRateLimit", "park"];
+    acts.push(this.#oneOf(["giveUp", "giveUpByName"]));
+    if (this.#version === 5) acts.push("discard");
+    if (comesBack) acts.push("requeue", this.ordered ? "requeue" : "postpone");
+    // Difference: after these, a job does not go first. With a priority, BullMQ needs seconds.
+    if (!this.ordered && opts.priority === undefined) acts.push("rateLimit", "moveToWait");
     const length = this.#oneOf([0, 1, 1, 2, 3]);
     const data = this.#script(Array.from({ length }, () => this.#oneOf(acts)));
     return { name: this.#oneOf(NAMES), data, opts };
   }
 
-  #options(): Options {
+  #options(comesBack: boolean): Options {
     const { ordered } = this;
     const delay = this.#oneOf(ordered ? [LONG_MS] : [LONG_MS, SHORT_MS, SHORT_MS]);
     const backoffs = [delay, { type: "fixed", delay }, { type: "exponential", delay }] as const;
-    const removals = ordered ? [true, 1, { count: 2 }] : [true, 500];
+    const removals = ordered && !this.rotating ? [true, 1, { count: 2 }] : [true, 500];
     // Difference: a `ttl` has ids of its own, and outlasts the removal of its job.
     const throttled = { id: `y${this.#removals}`, ttl: LONG_MS };
     // Difference: a duplicate raises the priority of its job, so each priority has its own id.
-    const priority = this.#sometimes(0.3, { priority: this.#oneOf([1, 2, 3]) });
+    const priority = this.#sometimes(this.rotating ? 0 : 0.3, { priority: this.#oneOf([1, 2, 3]) });
     const deduplication = this.#oneOf([{ id: `x${priority?.priority ?? 0}` }, throttled]);
+    const isOldName = this.#version === 5 && this.#next() < 0.5;
     return {
       ...this.#sometimes(0.3, { jobId: this.#oneOf(["a", "b", "c/d e"]) }),
       ...this.#sometimes(0.2, { delay: this.#working ? delay : LONG_MS }),
+      ...this.#sometimes(0.15, this.#backdated()),
       ...priority,
       ...this.#sometimes(0.5, {
         attempts: this.#oneOf([1, 2, 3]),
-        ...this.#sometimes(ordered ? 1 : 0.6, { backoff: this.#oneOf(backoffs) }),
+        ...this.#sometimes(comesBack ? 0.5 : 1, { backoff: this.#oneOf(backoffs) }),
       }),
       ...this.#sometimes(0.25, { removeOnComplete: this.#oneOf(removals) }),
       ...this.#sometimes(0.25, { removeOnFail: this.#oneOf(removals) }),
-      ...this.#sometimes(0.2, { deduplication }),
+      ...this.#sometimes(0.2, isOldName ? { debounce: deduplication } : { deduplication }),
+      ...this.#sometimes(0.1, { timeout: 1 }),
     };
   }
 
+  /** Difference: a delayed job that is due counts as waiting, also while no worker takes it. */
+  #backdated(): Options {
+    const isDue = this.#working && !this.ordered && this.#next() < 0.5;
+    return { timestamp: LONG_AGO, delay: isDue ? LONG_MS : 0 };
+  }
+
   #script(acts: readonly Act[]): Script {
-    return { tag: this.#tag(), acts, value: this.#oneOf(VALUES), reports: this.#next() < 0.3 };
+    const script = { tag: this.#tag(), acts, value: this.#oneOf(VALUES) };
+    return { ...script, reports: this.#next() < 0.3, ...this.#sometimes(0.3, { turns: [] }) };
   }
 
   #pick(): number {
