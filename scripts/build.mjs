@@ -202,10 +202,15 @@ function withMainEntry(folder) {
       if (unwrapped.includes(target) || !existsSync(target)) return undefined;
       return { namespace: name, path: relative(folder, target).replaceAll(sep, "/") };
     });
-    bundler.onLoad({ filter: /./, namespace: name }, ({ path }) => ({
-      contents: `${path === PROGRAM ? SHEBANG : ""}import "./index.js"; export * from "./${path}";`,
-      resolveDir: folder,
-    }));
+    bundler.onLoad({ filter: /./, namespace: name }, async ({ path }) => {
+      const hasDefault = /^export default /m.test(await readFile(join(folder, path), "utf8"));
+      const lines = [
+        `${path === PROGRAM ? SHEBANG : ""}import "./index.js";`,
+        `export * from "./${path}";`,
+        hasDefault ? `export { default } from "./${path}";` : "",
+      ];
+      return { contents: lines.join(" "), resolveDir: folder };
+    });
   };
   return { name, setup };
 }

@@ -5,6 +5,7 @@
  * must still get that refusal, so only the board gets other answers. It makes the same calls as
  * they do, and is told apart by its files in the stack. If those are bundled, it is refused too.
  */
+import { handled } from "./missing.ts";
 import { unsupported, unsupportedMember } from "./refusals.ts";
 
 /** The dialog "Redis details" turns the page blank after an error, or without a peak of memory. */
@@ -28,7 +29,7 @@ export function serveBoard(prototype: object): void {
     metaValues: { value: { version: "bullmq:etask" }, ...changeable },
     getBackend: { value: () => ({ client: clientOrRefusal("getBackend") }), ...changeable },
     client: {
-      get: async () => clientOrRefusal("client"),
+      get: () => handled((async () => clientOrRefusal("client"))()),
       set(value: unknown) {
         Reflect.set(base, "client", value, this);
       },

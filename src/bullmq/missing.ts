@@ -33,7 +33,7 @@ export function refuseMembers(target: object, owner: string, members: MissingMem
 }
 
 /** Reading a property must not end the process with an unhandled rejection. */
-function handled(promise: Promise<unknown>): Promise<unknown> {
+export function handled(promise: Promise<unknown>): Promise<unknown> {
   promise.catch(() => {});
   return promise;
 }

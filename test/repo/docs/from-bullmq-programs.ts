@@ -99,10 +99,11 @@ export const DESCRIBE = program(`
       opts.backoff, opts.removeOnComplete, opts.removeOnFail, opts.keepLogs, opts.stackTraceLimit,
     ],
   });
-  const describeScheduler = ({ key, name, pattern, every, tz, next, endDate, limit, template }) => ({
-    key, name, pattern, every, tz, next, endDate, limit,
-    template: [template.data, template.opts?.attempts],
-  });
+  const describeScheduler = ({ key, name, pattern, every, tz, next, endDate, limit, template }) =>
+    ({
+      key, name, pattern, every, tz, next, endDate, limit,
+      template: [template.data, template.opts?.attempts],
+    });
 
   async function describe(library, dueOf) {
     const [mail, reports] = [open("mail", library), open("reports", library)];

@@ -27,6 +27,14 @@ test("from BullMQ: the first program prints the same on BullMQ", async () => {
   expect(await run(evaluating(program), {})).toBe("sent to ada\n");
 });
 
+test("from BullMQ: the package has a default export, also for require", async () => {
+  const program = `import whole, { Queue } from "etask/bullmq";
+    import { createRequire } from "node:module";
+    const required = createRequire(process.cwd() + "/")("etask/bullmq");
+    console.log(whole.Queue === Queue, required.default.Queue === Queue);`;
+  expect(await run(evaluating(program), {})).toContain("true true\n");
+});
+
 test("from BullMQ: a job is committed or rolled back with its transaction", async () => {
   const { url } = postgres();
   const recipe = blockWith("tx: client");
