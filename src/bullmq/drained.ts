@@ -66,7 +66,7 @@ export class WorkerDrain {
   }
 }
 
-/** A queue is drained when a job has ended, and no other waits or runs. */
+/** A queue is drained when a job has ended, and no other waits, is delayed or runs. */
 export class QueueDrain {
   readonly #emitter: DrainedEmitter;
   readonly #emitIfDrained: () => void;
@@ -97,8 +97,11 @@ export class QueueDrain {
     const at = this.#lastEnd;
     this.#lastEnd = undefined;
     if (at === undefined || this.#busy.size > 0 || !hasListener(this.#emitter)) return;
-    // The present queue may be empty before the events of its last jobs have been emitted.
-    const queue = await this.#emitter.use(({ app, key }) => app.queues.get(key, { at }));
-    if (queue.waiting + queue.running === 0) this.#emitter.emit("drained", String(at));
+    const isDrained = await this.#emitter.use(async ({ app, key, lists }) => {
+      // The present queue may be empty before the events of its last jobs have been emitted.
+      const { waiting, running } = await app.queues.get(key, { at });
+      return waiting + running === 0 && (await lists.ids("delayed", { to: 1 })).length === 0;
+    });
+    if (isDrained) this.#emitter.emit("drained", String(at));
   }
 }

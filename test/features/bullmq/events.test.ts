@@ -100,7 +100,6 @@ test("bullmq: QueueEvents emit drained once, after the end of the last job", asy
   const { queue, work, events } = await open();
   const gates = [gate(), gate(), gate()];
   await queue.addBulk([0, 1, 2].map((data) => ({ name: "n", data })));
-  await queue.add("later", 0, { delay: HOUR });
   const listener = events();
   const seen = record(listener, "completed drained");
   await listener.waitUntilReady();

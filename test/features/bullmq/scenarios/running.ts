@@ -144,11 +144,23 @@ export const DRAINED: Scenarios = {
     const events = await scene.listen();
     const heard: string[] = [];
     for (const name of ["completed", "failed", "drained"]) events.on(name, () => heard.push(name));
-    // Difference: the layer also emits it while a job is delayed.
     await scene.add([...numbered("job", 20), "fails"]);
     scene.work(async ({ name }) => name === "fails" && Promise.reject(new Error("no")));
     await next(events, "drained");
     await Promise.all([next(events, "drained"), scene.add(["later"])]);
+    return heard;
+  },
+
+  async "a queue is not drained while a job is delayed"(scene) {
+    const events = await scene.listen();
+    const heard: string[] = [];
+    for (const name of ["completed", "drained"]) events.on(name, () => heard.push(name));
+    const delayed = await scene.queue.add("delayed", {}, { delay: HOUR });
+    scene.work(async () => {});
+    for (const name of numbered("job", 5)) {
+      await Promise.all([next(events, "completed"), scene.add([name])]);
+    }
+    await Promise.all([next(events, "drained"), delayed.promote()]);
     return heard;
   },
 };
