@@ -33,6 +33,7 @@ export async function copyJob(to: Side, job: MovedJob): Promise<void> {
   const holder = await holderOfId(to, job);
   if (holder === "completed") await to.queue.remove(job.id);
   if (holder !== "copy") await addMoved(to.queue, job);
+  await to.restore(job);
 }
 
 /** Throws if the scheduler cannot be there, or if another with jobs to come has its key. */

@@ -94,6 +94,11 @@ export class RedisSide implements Side {
     return { jobs, schedulers, replaced };
   }
 
+  async restore({ id, own, attemptsMade }: MovedJob): Promise<void> {
+    const opts = { ...JSON.parse(await this.#redis.hget(this.#key(id), "opts")), ...own };
+    await this.#redis.hset(this.#key(id), { opts: JSON.stringify(opts), atm: attemptsMade });
+  }
+
   /** The latest job of each scheduler and repeatable job that has not started, by its key. */
   async #nextJobs(ids: readonly string[]): Promise<Map<string, Job>> {
     const scheduled = ids.filter((id) => /^repeat:.*:\d+$/s.test(id));

@@ -10,6 +10,9 @@ export interface MovedJob {
   readonly data: unknown;
   readonly opts: JobsOptions;
   readonly dueAt: number;
+  /** What `add` cannot give it. A processor may pass its options on, so they must be its own. */
+  readonly own: Pick<JobsOptions, "jobId" | "delay" | "attempts">;
+  readonly attemptsMade: number;
 }
 
 /** A scheduler with jobs to come, as it is upserted on the other side. */
@@ -49,6 +52,8 @@ export interface Side {
   /** What keeps the whole queue from leaving, each with its remedy. */
   obstacles(): Promise<string[]>;
   contents(): Promise<Contents>;
+  /** Gives the copy of a job its own options and its count of attempts. */
+  restore(job: MovedJob): Promise<void>;
 }
 
 /**
@@ -71,6 +76,12 @@ export function movedJob(job: Job, id: string, dueAt: number): MovedJob {
   const { deduplication: given, sizeLimit: _checked, ...opts } = carriedOptions(job.opts);
   const attempts = Math.max(1, (opts.attempts || 1) - job.attemptsMade);
   const deduplication = given && !given.ttl ? { id: given.id } : undefined;
-  const { name, data, priority } = job;
-  return { id, name, data, dueAt, opts: { ...opts, attempts, deduplication, priority } };
+  const { name, data, priority, attemptsMade } = job;
+  const own = {
+    jobId: job.opts.jobId ? id : undefined,
+    delay: job.opts.delay,
+    attempts: opts.attempts,
+  };
+  const added = { ...opts, attempts, deduplication, priority };
+  return { id, name, data, dueAt, opts: added, own, attemptsMade };
 }

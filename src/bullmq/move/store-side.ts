@@ -5,7 +5,7 @@ import { cronOf } from "../patterns.ts";
 import type { Queue } from "../queue.ts";
 import { localTimeZone } from "../repeat.ts";
 import { schedulerOf, schedulesOf } from "../schedulers.ts";
-import { jobInputOf, stateOf } from "../stored-job.ts";
+import { jobInputOf, pack, stateOf } from "../stored-job.ts";
 import type { StoredQueue } from "../stored-queue.ts";
 import {
   type Contents,
@@ -72,6 +72,21 @@ export class StoreSide implements Side {
       schedulers.set(schedulerOf(schedule).key, () => movedScheduler(app, schedule));
     }
     return { jobs, schedulers, replaced };
+  }
+
+  async restore({ id, own, attemptsMade, dueAt }: MovedJob): Promise<void> {
+    const task = await this.#stored.find(id);
+    if (!task) return;
+    const held = jobInputOf(task.input);
+    // A job that has a hashed id needs `jobId` to tell it.
+    const jobId = own.jobId ?? (this.#stored.jobId(task.id) === id ? undefined : id);
+    const input = {
+      ...held,
+      opts: pack({ ...held.opts, ...own, jobId }),
+      ...(dueAt > 0 && own.delay && { timestamp: dueAt - own.delay }),
+      ...(attemptsMade > 0 && { attemptsOffset: attemptsMade }),
+    };
+    await this.#stored.app.tasks.edit(task.id, { input });
   }
 
   async #job(id: string, dueAt: number): Promise<MovedJob | undefined> {

@@ -95,6 +95,7 @@ export const DESCRIBE = program(`
     id: decodeURIComponent(id.replace("moved-", "")), name, data, priority,
     due: inHours(await dueOf({ id, ...job })),
     attempts: Math.max(1, (opts.attempts || 1) - job.attemptsMade),
+    own: [Boolean(opts.jobId), opts.delay, opts.attempts, job.attemptsMade],
     options: [
       opts.backoff, opts.removeOnComplete, opts.removeOnFail, opts.keepLogs, opts.stackTraceLimit,
     ],
@@ -120,7 +121,8 @@ export const DESCRIBE = program(`
   }
   const scoreOf = async ({ id }) => (await connection.zscore("bull:mail:delayed", id)) / 4096;
   const redis = await describe(bullmq, scoreOf);
-  const moved = await describe(etask, (job) => job.timestamp + job.delay);
+  const taskOf = (id) => open("mail", etask).use((stored) => stored.find(id));
+  const moved = await describe(etask, async ({ id }) => (await taskOf(id)).dueAt ?? 0);
   console.log(JSON.stringify({ redis, etask: moved }));
 `);
 
