@@ -19,6 +19,7 @@ export { PRIORITY_LIMIT } from "./job-options.ts";
 export {
   FlowProducer,
   JobScheduler,
+  type MissingClass,
   QueueEventsProducer,
   QueueKeys,
   QueueScheduler,

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import type { JobOwner } from "./job.ts";
 import { scheduledJobId, scheduleName } from "./names.ts";
-import { unsupported, warn, warnIgnored } from "./refusals.ts";
+import { unsupported, warnIgnored } from "./refusals.ts";
 import { repeatOf, usedCountOf } from "./repeat.ts";
 import { type NextJob, removeScheduler, templateInputOf, upsertScheduler } from "./schedulers.ts";
 import type { StoredQueue } from "./stored-queue.ts";
@@ -48,7 +48,6 @@ export async function addRepeatable(
   if (count >= (repeat.limit ?? Infinity)) return undefined;
   return owner.use(async (queue) => {
     const scheduler = movedKey ?? (await keyIn(queue, repeatKeysOf(name, repeat)));
-    if (prevMillis && jobId !== scheduledJobId(scheduler, prevMillis)) warnOfSecond(name);
     const input = { ...template, scheduler, repeat, repeatable: true as const };
     return upsertScheduler({ owner, queue, input, count, immediately: Boolean(given.immediately) });
   });
@@ -71,11 +70,23 @@ function repeatOptionsOf({ repeat, jobId, prevMillis, delay }: JobsOptions): Rep
   return { ...given, startDate: undefined };
 }
 
-function warnOfSecond(name: string): void {
-  warn(
-    `The job ${name} was added with the options of a scheduler's job. As in BullMQ 5, it is a ` +
-      "repeatable job of its own. To run it once, leave out repeat and jobId.",
-  );
+/** Whether these are the options of a job that a repeatable job of this queue has added. */
+export function isOwnRepeatable(
+  owner: JobOwner,
+  name: string,
+  opts: JobsOptions,
+): Promise<boolean> {
+  return owner.use(async (queue) => {
+    const scheduler = await keyIn(queue, repeatKeysOf(name, opts.repeat ?? {}));
+    if (opts.jobId !== scheduledJobId(scheduler, Number(opts.prevMillis))) return false;
+    return (await queue.app.schedules.get(scheduleName(queue.key, scheduler))) !== undefined;
+  });
+}
+
+/** The options of a scheduler's job for a copy that runs once, as in a queue of dead letters. */
+export function optionsOfCopy(opts: JobsOptions): JobsOptions {
+  const { repeat, prevMillis, timestamp, jobId, ...others } = opts;
+  return jobId?.startsWith("repeat:") ? others : { ...others, jobId };
 }
 
 /** Removes the repeatable job that these options would add. Returns whether it existed. */

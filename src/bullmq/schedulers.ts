@@ -101,13 +101,17 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   const before = await schedules.get(name);
   const waiting = before ? await unstartedRuns(upsert, before) : new Map<number, TaskView>();
   const now = systemClock.now();
-  const immediately = upsert.immediately && !(await hasJobOfPeriod(upsert, before, now));
+  const { every } = input.repeat;
+  // As in BullMQ 5, `immediately` adds the job of the current period of `every`, unless it is kept.
+  const tick = every && input.repeatable ? now - (now % every) : now;
+  const jobId = scheduledJobId(input.scheduler, tick);
+  const isKept = Boolean(upsert.immediately && every && (await queue.find(jobId)));
+  const immediately = upsert.immediately && !isKept;
   const isSame = !immediately && isDeepStrictEqual(before?.input, input);
   const goesOn = before && !immediately && keepsTimes(input, before);
-  const { every } = input.repeat;
   const start = startOf(input, now);
-  const first = immediately || (every && start === now) ? [now] : [];
-  const repeat = repeatLeft(upsert, goesOn ? before : undefined);
+  const first = immediately || (every && start === now) ? [tick] : [];
+  const repeat = repeatLeft(input, upsert.count + Number(isKept), goesOn ? before : undefined);
   const due = goesOn ? dueRuns(before, waiting, now, repeat.limit) : first;
   const origin = goesOn && before.start ? Number(before.start) : start;
   const { times, next } = await timesOf(queue.app, repeat, { now, origin, due });
@@ -147,18 +151,6 @@ function startOf({ repeat, repeatable }: Upsert["input"], now: number): number {
   return every && repeatable ? now - (now % every) + every : Math.max(startDate, now);
 }
 
-/** Whether a job of the current period of `every` is kept. BullMQ 5 adds no second one then. */
-async function hasJobOfPeriod(
-  { queue, input }: Upsert,
-  schedule: ScheduleView | undefined,
-  now: number,
-): Promise<boolean> {
-  const { every } = input.repeat;
-  const last = Number(schedule?.runs.at(-1)?.tick ?? 0);
-  if (!every || every !== schedule?.every || last < now - (now % every)) return false;
-  return (await queue.find(scheduledJobId(input.scheduler, last))) !== undefined;
-}
-
 /** Whether the schedule goes on with its times and its due job, or begins anew. */
 function keepsTimes(input: Upsert["input"], schedule: ScheduleView): boolean {
   if (input.repeat.every) return input.repeat.every === schedule.every;
@@ -173,7 +165,11 @@ function hasRepeat(schedule: ScheduleView, { repeat }: JobInput): boolean {
  * The options with what is left of the `limit`. An upsert counts it anew, but a repeatable job that
  * is added again keeps its end, unless it has finished.
  */
-function repeatLeft({ input, count }: Upsert, goingOn: ScheduleView | undefined): StoredRepeat {
+function repeatLeft(
+  input: Upsert["input"],
+  count: number,
+  goingOn: ScheduleView | undefined,
+): StoredRepeat {
   const { limit, ...unlimited } = input.repeat;
   if (!limit) return unlimited;
   if (input.repeatable && goingOn?.nextRun && goingOn.end && hasRepeat(goingOn, input)) {

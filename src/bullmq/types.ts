@@ -22,11 +22,15 @@ export interface RedisOptions {
   username?: string | undefined;
   password?: string | undefined;
   url?: string | undefined;
+  retryStrategy?: ((times: number) => Untyped) | null | undefined;
+  reconnectOnError?: ((error: Error) => Untyped) | null | undefined;
   [option: string]: Untyped;
 }
 /** The options of a Redis Cluster. It is never opened. */
 export interface ClusterOptions {
   redisOptions?: RedisOptions | undefined;
+  retryStrategy?: RedisOptions["retryStrategy"];
+  reconnectOnError?: RedisOptions["reconnectOnError"];
   [option: string]: Untyped;
 }
 /** The address of a Redis, or a client. It is never opened. */
@@ -166,6 +170,8 @@ export interface JobSchedulerJson<Data = Untyped> {
   pattern?: string;
   every?: number;
   next?: number;
+  /** Never set. */
+  offset?: number;
   template?: { data?: Data; opts?: JobSchedulerTemplateOptions };
 }
 
@@ -214,7 +220,7 @@ export interface MetricsOptions {
   maxDataPoints?: number | undefined;
 }
 
-/** The options of a Worker. Those about locks and metrics have no effect. */
+/** The options of a Worker. Of those about locks and metrics, only `lockDuration` has an effect. */
 export interface WorkerOptions extends QueueBaseOptions {
   name?: string | undefined;
   autorun?: boolean | undefined;
@@ -224,6 +230,7 @@ export interface WorkerOptions extends QueueBaseOptions {
   removeOnFail?: KeepJobs | undefined;
   settings?: AdvancedOptions | undefined;
   metrics?: MetricsOptions | undefined;
+  useWorkerThreads?: false | undefined;
   drainDelay?: number | undefined;
   lockDuration?: number | undefined;
   lockRenewTime?: number | undefined;

@@ -1,6 +1,7 @@
 // What applications on BullMQ 5 and 6 write beside the common calls.
 import { expect, onTestFinished, test, vi } from "vitest";
 import whole, * as bull from "../../../src/bullmq/index.ts";
+import { openCounted } from "./lists/counted.ts";
 import { next, open } from "./quick.ts";
 
 function warnings(): () => unknown[] {
@@ -91,4 +92,25 @@ test("bullmq: a closed Queue goes on working only if it was given a client", asy
   await expect(queue.add("a", 1)).rejects.toThrow("closed");
   await withClient.add("a", 1);
   expect(await withClient.getWaitingCount()).toBe(1);
+});
+
+test("bullmq: a jobId among the defaults is ignored, with a warning", async () => {
+  const warned = warnings();
+  const queue = (await open()).queueOf("mail", Object({ defaultJobOptions: { jobId: "one" } }));
+  await queue.add("a", 1);
+  await queue.addBulk([2, 3].map((data) => ({ name: "a", data })));
+  expect(await queue.getWaitingCount()).toBe(3);
+  expect(warned()).toEqual([expect.stringContaining("jobId of defaultJobOptions")]);
+});
+
+test.each([
+  [undefined, 15_000],
+  [500, 15_000],
+  [300_000, 300_000],
+  [86_400_000, 3_600_000],
+])("bullmq: a lockDuration of %s is a lease of %d ms", async (lockDuration, ttlMs) => {
+  await using counted = await openCounted();
+  const grant = vi.spyOn(counted.store, "grant");
+  await counted.work(async () => {}, { lockDuration }).waitUntilReady();
+  expect(grant.mock.calls.map(([ms]) => ms)).toContain(ttlMs);
 });

@@ -180,15 +180,38 @@ test("bullmq: the options of the last job do not begin the limit anew", async ()
   expect([await queue.add(name, data, opts), await coming(first)]).toEqual([undefined, []]);
 });
 
-test("bullmq: the options of a scheduler's job add a repeatable job, with a warning", async () => {
-  const { queue, keys, runOne } = await openRepeatables();
-  const warnings = watchWarnings();
-  await queue.upsertJobScheduler("again", { ...LEAP_DAY, immediately: true });
-  const { name, data, opts, repeatJobKey } = await runOne();
-  expect([repeatJobKey, opts.repeat]).toEqual(["again", { ...LEAP_DAY, count: 1 }]);
+test.each(["scheduler", "repeatable"])("bullmq: a copy of a %s's job runs once", async (kind) => {
+  const { queue, queueOf, add, keys, runOne } = await openRepeatables();
+  const repeat = { ...LEAP_DAY, immediately: true };
+  await (kind === "scheduler" ? queue.upsertJobScheduler("again", repeat) : add(repeat));
+  const { name, data, opts } = await runOne();
+  expect(opts.repeat).toEqual({ ...LEAP_DAY, count: 1 });
+  const other = queueOf("other");
+  await other.add(name, data, opts);
+  await other.addBulk([{ name, data, opts }]);
+  expect([await other.getWaitingCount(), await other.getJobSchedulers()]).toEqual([2, []]);
   await queue.add(name, data, opts);
-  expect(await keys()).toHaveLength(2);
-  expect(await warnings()).toContainEqual(expect.stringContaining("The job again was added"));
+  expect(await keys()).toHaveLength(1);
+  expect(await queue.getWaitingCount()).toBe(kind === "scheduler" ? 1 : 0);
+});
+
+test("bullmq: immediately runs once in a period, also after a removal", async () => {
+  const { queue, add, waiting, coming, runOne } = await openRepeatables();
+  const repeat = { every: DECADE, immediately: true, limit: 2 };
+  const first = await add(repeat);
+  await runOne();
+  await queue.removeRepeatable("a", repeat);
+  await add(repeat);
+  expect([await waiting(), await coming(first)]).toEqual([[], [MULTIPLE]]);
+});
+
+test("bullmq: the next job of a repeatable job cannot be removed or promoted", async () => {
+  const { queue, add, keys } = await openRepeatables();
+  const job = await add(YEARLY);
+  for (const call of [() => job.remove(), () => job.promote(), () => queue.remove(`${job.id}`)]) {
+    await expect(call()).rejects.toThrow(`removeJobScheduler("${job.repeatJobKey}")`);
+  }
+  expect(await keys()).toHaveLength(1);
 });
 
 test("bullmq: the jobs that 0.10 has stored for a scheduler have its options", async () => {

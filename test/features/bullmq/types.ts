@@ -39,5 +39,6 @@ export function ofVersion5(connection: ConnectionOptions & RedisOptions, metrics
   const queue = new bullmq.Queue<Mail, number, "send", Mail, number, "send">("mail", {
     connection,
   });
+  new Queue("a", { connection: { retryStrategy: (times) => times * 50 } });
   return [queue, connection.host, metrics.count];
 }
