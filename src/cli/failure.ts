@@ -59,7 +59,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   CALLBACK_CLOSED: failed("To see what a workflow waits for: etask tasks tree ID"),
   SIGNAL_REFUSED: failed("The workflow has received the signal, and answered with this error."),
   TASK_CANCELLED: failed("Run etask tasks get ID to see who cancelled it and why."),
-  TASK_EXPIRED: failed("No worker started the task before it expired."),
+  TASK_EXPIRED: failed("The task expired before it was started."),
   ENQUEUE_CUT: failed("Enqueue the remaining inputs, starting after the last accepted one."),
   ENQUEUE_PARTIAL: failed("Some tasks were accepted: repeat the call with the same ids."),
   WAIT_TIMEOUT: failed("The task continues. Run etask tasks get ID to see its progress."),

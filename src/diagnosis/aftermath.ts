@@ -7,7 +7,7 @@
 import { ageText } from "../base/time/duration.ts";
 import type { Store } from "../store/store.ts";
 import { excludingNoAlert, kindLabelOf } from "../task/failure-kind.ts";
-import { incidentCommand } from "./ended-advice.ts";
+import { incidentAdvice } from "./ended-advice.ts";
 import { readEnds } from "./ends.ts";
 import { type Incident, LATELY_MS } from "./finding.ts";
 
@@ -37,8 +37,7 @@ export async function readAftermath(
   if (matching.length === 0 && !isTruncated) {
     return { message: `${noNewEndsText}, and no task is still ${state}`, advice: "" };
   }
-  const words = incident.mayRetry ? "To retry them, run:" : "To list them, run:";
-  const advice = `${words} ${incidentCommand(incident)}`;
+  const advice = incidentAdvice(incident);
   if (matching.length === 0)
     return { message: `${noNewEndsText}. Some tasks may still be ${state}`, advice };
   const lastAt = matching.reduce((latest, { at }) => Math.max(latest, at), 0);

@@ -1,6 +1,4 @@
 import { expect, test } from "vitest";
-import { CHANGES } from "../broker/why/changes.ts";
-import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { NO_WRITES, withCauses } from "./causes.ts";
@@ -81,25 +79,6 @@ test.each([
   ["RPC_FAILED", "Calls/Route at host:7 returned NOT_FOUND: no agent alice at desk:4", undefined],
 ])("gist: only etask's own words name a node: %s", (code, message, node) => {
   expect(nodeOf(failedTask("a", { name: "Error", code, message }))).toBe(node);
-});
-
-test("causes: tasks that expired for another cause are not said to need more slots", () => {
-  const fix = CHANGES.retryIncident({ name: "a", state: "expired", since: "1h" });
-  const retry = fix.command;
-  const [, expired] = withCauses([
-    { ...error("disk-full", "cause", {}), [INTERNAL]: { explains: [["code expired"]] } },
-    {
-      level: "warning",
-      check: "",
-      code: "expired",
-      message: "",
-      ...advise(TASK_STEPS.retryExpired(), fix),
-    },
-  ]);
-  expect(expired).toMatchObject({
-    advice: `Fix the cause, then retry them: ${retry}`,
-    command: retry,
-  });
 });
 
 test("gist: an error is repeated only if the start of the sentence left something out", () => {

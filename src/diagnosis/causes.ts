@@ -7,10 +7,8 @@
  * explains `["node n1", "unreached"]`, so a finding with both traits gets it as `causedBy`.
  */
 
-import { CHANGES } from "../broker/why/changes.ts";
-import { TASK_STEPS } from "../broker/why/task-steps.ts";
 import type { FindingCode } from "./codes.ts";
-import { advise, type Finding, type FindingInternals, INTERNAL, withKeys } from "./finding.ts";
+import { type Finding, type FindingInternals, INTERNAL, withKeys } from "./finding.ts";
 import type { Trait } from "./traits.ts";
 
 type Codes = readonly (FindingCode | undefined)[];
@@ -103,16 +101,15 @@ function linkedToRoot(finding: Finding, root: Finding): Finding {
   const causedBy = root.key;
   if (causedBy === undefined || causedBy === finding.key) return finding;
   const { advice: _words, hint: _hint, caution: _caution, ...withoutWords } = finding;
-  const { command: _command, commandTemplate: _template, fix, ...withoutAdvice } = withoutWords;
+  const {
+    command: _command,
+    commandTemplate: _template,
+    fix: _fix,
+    ...withoutAdvice
+  } = withoutWords;
   if (root[INTERNAL]?.stopsWrites) {
     const headline = finding[INTERNAL]?.headlineIfNoWrites;
     return { ...withoutAdvice, causedBy, ...(headline && { headline, message: headline }) };
-  }
-  // The usual advice for expired tasks, to add capacity, misses this cause. Only its retry is kept.
-  if (finding.code === "expired" && fix?.action === "retryMany") {
-    const step = TASK_STEPS.retryFailed(finding.caution !== undefined);
-    const retry = advise(step, CHANGES.retryIncident(fix.filter));
-    return { ...withoutAdvice, causedBy, ...retry };
   }
   return { ...(MISLEADING_IF_CAUSED.includes(finding.code) ? withoutAdvice : finding), causedBy };
 }

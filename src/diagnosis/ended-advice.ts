@@ -1,8 +1,8 @@
 /**
  * Chooses the advice in a health warning about tasks that have failed or expired the same way (an
- * "incident"). If a plain retry is safe and can help, the advice is a bulk retry command. Otherwise
- * it is a command that only lists or explains the tasks. The `examples` are what `etask tasks why`
- * says about a few of them.
+ * "incident"). If a plain retry of failed tasks is safe and can help, the advice is a bulk retry
+ * command. Otherwise it is a command that only lists or explains the tasks. The `examples` are what
+ * `etask tasks why` says about a few of them.
  */
 
 import { shellOption } from "../base/text/shell-word.ts";
@@ -43,6 +43,8 @@ export function endedAdvice(
   if (needsCheck || examples.some((why) => why[NEEDS_CHECK])) {
     return adviseInspection(hasSteps ? TASK_STEPS.checkStepOutcomes() : TASK_STEPS.checkOutcomes());
   }
+  // Expired work was not meant to run late, and its retry would hold up fresh tasks.
+  if (filter.state === "expired") return adviseInspection(TASK_STEPS.reviewExpired(hasHooks));
   if (isMixed) return adviseInspection(TASK_STEPS.askWhy("Their errors differ"));
   if (filter.reason === "invalid") {
     if (filter.error === "INVALID_INPUT") return adviseInspection(TASK_STEPS.correctInputs());
@@ -57,16 +59,18 @@ export function endedAdvice(
   }
   // The only caution that is left is that of `retryUndos`.
   const runsHook = examples.some(({ caution }) => caution !== undefined);
-  const usual = filter.state ? TASK_STEPS.retryExpired(hasHooks) : TASK_STEPS.retryFailed(hasHooks);
+  const usual = TASK_STEPS.retryFailed(hasHooks);
   const step = hasFailedUndos || runsHook ? TASK_STEPS.retryUndos(runsHook) : usual;
   const advice = advise(step, CHANGES.retryIncident(filter));
   // The last post has no caution, so it then only lists the tasks.
   return { advice, incident: { filter, mayRetry: step.caution === undefined } };
 }
 
-/** The command that retries the tasks of an incident, or else lists them. */
-export function incidentCommand({ filter, mayRetry }: Incident): string {
-  return mayRetry ? CHANGES.retryIncident(filter).remedy : listCommand(filter);
+/** The advice to retry the tasks of an incident, or else to list them. */
+export function incidentAdvice({ filter, mayRetry }: Incident): string {
+  // compat(data): older releases stored `mayRetry` for expired tasks too.
+  if (!mayRetry || filter.state === "expired") return `To list them, run: ${listCommand(filter)}`;
+  return `To retry them, run: ${CHANGES.retryIncident(filter).remedy}`;
 }
 
 function listCommand(filter: EndedSelection): ReadOnlyCommand {

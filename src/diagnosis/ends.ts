@@ -92,7 +92,10 @@ export async function readEnds(
   return ends.flat().map((end) => (isAmongNoAlert ? { ...end, isAmongNoAlert } : end));
 }
 
-const expiredIndex: RangeFromTime = (from) => problemRange("expired", from, INSTANT_MS_MAX);
+function expiredIndex(from: number): KeyRange {
+  // That range begins after its time, but an incident begins with its first task.
+  return problemRange("expired", Math.max(0, from - 1), INSTANT_MS_MAX);
+}
 
 function failedIndex(queue: string): RangeFromTime {
   return (from) => ({ start: failedKey(queue, from, ""), end: failedRange(queue).end });

@@ -43,7 +43,7 @@ export function whyEnded(
     case "cancelled":
       return because("cancelled", `It was cancelled ${ago}${byWhom(redacted.cancel ?? {})}`, retry);
     case "expired":
-      return because("expired", `It expired ${ago}: no worker started it in time${hook}`, retry);
+      return because("expired", `It expired ${ago}: it was not started in time${hook}`, retry);
     default: {
       if (spec.replace && end.error?.code === "REPLACED_TOO_LATE") {
         const text = `It failed ${ago}, before its handler was called`;

@@ -116,19 +116,6 @@ export const ENDED: Cases<
       await stage.follow(finding, change(filter));
       expect(stage.effects).toEqual(["charge", "ship", "ship"]);
     },
-    async "tasks that have expired"(stage, change) {
-      const payout = payoutOf(stage);
-      const app = await stage.start([payout]);
-      stage.isBroken = false;
-      await app.queues.pause("default");
-      await payout.delayMany([undefined, undefined], { expiresIn: "2s" });
-      await stage.skip("10s");
-      await app.queues.resume("default");
-      await stage.skip("1m");
-      const [finding, filter] = await incidentOf(stage, "expired");
-      await stage.follow(finding, change(filter));
-      expect(stage.effects).toEqual(["paid", "paid"]);
-    },
   },
 
   retryUndos: {

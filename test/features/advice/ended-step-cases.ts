@@ -83,7 +83,7 @@ export const ENDED_STEPS: TaskStepCases<
   | "replaceHook"
   | "finishByHand"
   | "retryFailed"
-  | "retryExpired"
+  | "reviewExpired"
   | "checkPlans"
   | "correctInputs"
   | "askWhy"
@@ -95,8 +95,21 @@ export const ENDED_STEPS: TaskStepCases<
   replaceHook: (stage, step) => followCommand(stage, "cancelMissingHook").then(step),
   retryFailed: (stage, step) =>
     followCommand(stage, "retryIncident", "an outage").then(() => step()),
-  retryExpired: (stage, step) =>
-    followCommand(stage, "retryIncident", "tasks that").then(() => step()),
+  async reviewExpired(stage, step) {
+    const run = () => stage.effect("sent");
+    const code = defineTask({ name: "code", expiresIn: "5s", limit: { starts: "1/1m" }, run });
+    await stage.start([code]);
+    await code.delayMany([undefined, undefined, undefined]);
+    await stage.skip("2m");
+    const { command, fix } = await stage.finding("expired");
+    expect(command).toMatch(/^etask tasks list --name code --state expired --since \S+$/);
+    expect(fix).toBeUndefined();
+    await stage.skip("20m");
+    expect(stage.posts.at(-1)).toContain(`To list them, run: ${command}`);
+    await stage.followAlerts();
+    expect(stage.effects).toEqual(["sent"]);
+    return step();
+  },
   async checkOutcome(stage, step) {
     await followCommand(stage, "resolveStep");
     return step("task a/pay");

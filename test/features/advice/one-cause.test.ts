@@ -110,7 +110,7 @@ test("workflows whose undos have failed are told what a retry does, also without
 });
 
 test.each(["failed", "expired"])(
-  "a retry of %s tasks cautions that their hooks have run",
+  "the advice about %s tasks cautions that their hooks have run",
   async (code) => {
     await using stage = new Stage();
     const run = () => Promise.reject(coded("EMFILE")());

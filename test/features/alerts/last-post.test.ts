@@ -1,5 +1,6 @@
 /** An alert is resolved only when its problem has ended, and its last post says what is left. */
 import { expect, test } from "vitest";
+import { readAftermath } from "../../../src/diagnosis/aftermath.ts";
 import { defineTask } from "../../../src/index.ts";
 import { createWorld } from "../../support/world.ts";
 import { every, failWith, numbers, openCrowd, orderWith } from "./crowds.ts";
@@ -66,6 +67,20 @@ test("the end of a pause says what still waits, and what has expired meanwhile",
       /1 mail task is still expired\. 4 tasks are still waiting in queue default$/,
     ),
   ]);
+});
+
+test("the end of expiries only lists them, even if their stored alert allows a retry", async () => {
+  await using world = createWorld();
+  const mail = defineTask({ name: "mail", expiresIn: "1s", run: () => {} });
+  await openCrowd(world, [mail]);
+  const since = new Date(world.clock.now()).toISOString();
+  await world.drive(mail.delay(undefined, { queue: "other" }));
+  await world.clock.advance("16m");
+  const incident = { filter: { name: "mail", state: "expired", since }, mayRetry: true } as const;
+  expect(await world.drive(readAftermath(world.store, world.clock.now(), incident))).toEqual({
+    message: expect.stringContaining("1 task is still expired"),
+    advice: `To list them, run: etask tasks list --name mail --state expired --since ${since}`,
+  });
 });
 
 test("an alert stays open while its tasks wait, although another finding has replaced it", async () => {

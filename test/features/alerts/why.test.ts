@@ -239,7 +239,7 @@ test("why: how a task ended, and how to run it once more", async () => {
     expect.stringMatching(/^It succeeded \d+s ago, in attempt 1$/),
   ]);
   expect((await whyUntil(world, "cancelled", "cancelled"))[0]).toMatch(/ago: not needed → /);
-  expect((await whyUntil(world, "expired", "expired"))[0]).toMatch(/no worker started it in time/);
+  expect((await whyUntil(world, "expired", "expired"))[0]).toMatch(/it was not started in time/);
 });
 
 test("why: what became of a task that is gone, as far as the history tells", async () => {

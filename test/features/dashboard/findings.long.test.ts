@@ -203,7 +203,7 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: "codes expire behind a rate limit",
-    says: /^4 otp tasks expired, the first \d+s ago.*no worker started it in time/,
+    says: /^4 otp tasks expired, the first \d+s ago.*it was not started in time/,
     why: "expired",
     stage: async (world) => {
       const limit = { starts: "1/1h" };
