@@ -23,7 +23,7 @@ const FAILURES_KEPT = 100;
 
 const REPLACED_EVENTS: readonly unknown[] = ["etask:task:finished", "etask:task:step-retry"];
 /** The codes of the Beat's findings (problems it detects) that would only repeat task failures. */
-const REPEATING_FINDING = /^(failed|retry-later|undo-failed|hook-failed|failures-on-.*)$/;
+const REPEATING_FINDING = /^(failed|retry-later|undo-failed|hook-failed|failures-.*)$/;
 
 type LineKind = keyof typeof LINES_MAX;
 type Subject = Pick<TimelineEntry, "id" | "name">;

@@ -46,7 +46,8 @@ export interface Leftover {
 
 /** The tasks that a finding affects; `undefined` if its problem leaves no tasks behind. */
 export function affectedBy(finding: Finding, now: number): Affected | undefined {
-  const { check, subject, task, queue } = finding;
+  const { code, check, subject, task, queue } = finding;
+  if (code === "failures-not-kept") return undefined;
   const named = subject?.kind === "type" && subject.name ? [subject.name] : undefined;
   const types = finding[INTERNAL]?.types ?? named;
   if (!types && task === undefined && !GLOBAL_CHECKS.includes(check)) return undefined;

@@ -20,6 +20,7 @@ const SEVERITIES: Partial<Record<FindingCode, ProblemSeverity>> = {
   "failures-on-node": "high",
   "failures-on-worker": "high",
   "failures-on-release": "high",
+  "failures-not-kept": "high",
   failed: "high",
   "agents-outdated": "low",
   "definition-differs": "low",

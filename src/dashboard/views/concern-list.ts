@@ -27,9 +27,10 @@ const TAB_OF_CODE: Partial<Record<FindingCode, TaskTab>> = {
   "snoozing-too-long": "scheduled",
 };
 
-/** The narrowest list that has all tasks of a finding; `undefined` if it is not about tasks. */
+/** The narrowest list that has all tasks of a finding; `undefined` if no list has them. */
 export function listOf(finding: Finding): ConcernList | undefined {
   const { code, check, subject, task, reason, [INTERNAL]: { types = [], incident } = {} } = finding;
+  if (code === "failures-not-kept") return undefined;
   const tabOfCode = code && TAB_OF_CODE[code];
   const isAboutTasks = task !== undefined || subject?.kind === "task" || subject?.kind === "type";
   if (!isAboutTasks && !tabOfCode) return undefined;

@@ -52,6 +52,14 @@ function withPeriod(text: string): string {
   return text.endsWith(".") ? text : `${text}.`;
 }
 
+/** The page with the details of a finding, if its kind has one. */
+function pageOf({ code, check, subject }: Finding): string | undefined {
+  if (code === "expired") return "tasks?tab=all&state=expired";
+  // Only the statistics of their type show these tasks.
+  if (code === "failures-not-kept") return `kind/${encodeURIComponent(subject?.name ?? "")}`;
+  return PAGES[check];
+}
+
 function concernOf(finding: Finding): Concern {
   const { key = "", level, check, message, advice, since, reason, queue, task, dismiss } = finding;
   const text = sentenceOf(message, finding);
@@ -63,9 +71,9 @@ function concernOf(finding: Finding): Concern {
   const singleTask =
     finding.subject?.count === 1 || finding.subject?.kind === "task" ? task : undefined;
   const subject = reason?.limit ? ["limit", reason.limit.name] : queue && ["queue", queue];
-  const page = reason?.code === "expired" ? "tasks?tab=all&state=expired" : PAGES[check];
   const example = !reason && task !== undefined ? `task/${encodeURIComponent(task)}` : undefined;
-  const link = example ?? page ?? (subject ? subject.map(encodeURIComponent).join("/") : "health");
+  const link =
+    example ?? pageOf(finding) ?? (subject ? subject.map(encodeURIComponent).join("/") : "health");
   return {
     key,
     level: level === "error" ? "error" : "warning",

@@ -29,6 +29,10 @@ export interface TimesOfPeriod {
   stopped: number;
   /** Tasks that have failed with an error that has `noAlert`. */
   failedRoutinely: number;
+  /** Top-level tasks that have failed with another error, and were not kept. */
+  failedUnkept: number;
+  /** Tasks that have succeeded, failed or been cancelled. */
+  ends: number;
 }
 
 /** By task type, the oldest period first. */
@@ -58,7 +62,7 @@ async function readPeriods(store: Store, now: number): Promise<TimesByType> {
     let count = 0;
     for await (const [key, { kinds }] of statisticsIn(store, range)) {
       const at = timeOfStatKey(key);
-      for (const { name, ran, lasted, ended, routine } of kinds) {
+      for (const { name, ran, lasted, ended, routine, unkept = 0 } of kinds) {
         if (timesCounted(ran) === 0) continue;
         const periods = types.get(name) ?? [];
         types.set(name, periods);
@@ -69,6 +73,8 @@ async function readPeriods(store: Store, now: number): Promise<TimesByType> {
         period.succeeded += succeeded;
         period.stopped += cancelled + timeout + failed + released;
         period.failedRoutinely += routine?.failed ?? 0;
+        period.failedUnkept += unkept;
+        period.ends += succeeded + failed + cancelled;
       }
       count += 1;
       if (count === RECORDS_MAX) break;
@@ -82,7 +88,8 @@ function periodAt(periods: TimesOfPeriod[], at: number): TimesOfPeriod {
   const last = periods.at(-1);
   if (last?.at === at) return last;
   const [ran, lasted] = [new TimeCounter(), new TimeCounter()];
-  const next = { at, ran, lasted, succeeded: 0, stopped: 0, failedRoutinely: 0 };
+  const counts = { succeeded: 0, stopped: 0, failedRoutinely: 0, failedUnkept: 0, ends: 0 };
+  const next = { at, ran, lasted, ...counts };
   periods.push(next);
   return next;
 }

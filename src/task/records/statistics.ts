@@ -57,6 +57,8 @@ const KIND = {
   ended: "endings",
   /** The attempts among `ended` whose error had `noAlert`, and so is expected. */
   routine: "endings?",
+  /** The top-level tasks that have failed without `noAlert`, and had a retention of 0. */
+  unkept: "number?",
   ran: "times",
   /** How long first attempts were ready before they started. Later ones would include pauses. */
   waited: "times",
@@ -77,6 +79,8 @@ export interface EndedAttempt {
   /** Only for the end of a task with steps or snoozes. */
   readonly lastedMs?: number | undefined;
   readonly failure?: { readonly noAlert?: boolean } | undefined;
+  /** It is a top-level task, which is removed at once if it fails. */
+  readonly dropsFailure?: boolean | undefined;
 }
 
 /** How many attempts had this ending, without those whose error was routine. */
@@ -142,6 +146,7 @@ class KindCounter implements KindStatistics {
   readonly waited = new TimeCounter();
   lasted?: TimeCounter;
   routine?: Partial<Record<AttemptEnding, number>>;
+  unkept?: number;
 
   constructor(queue: string, name: string) {
     this.queue = queue;
@@ -155,6 +160,10 @@ class KindCounter implements KindStatistics {
   countRoutine(ending: AttemptEnding, count: number): void {
     this.routine ??= {};
     this.routine[ending] = (this.routine[ending] ?? 0) + count;
+  }
+
+  countUnkept(count: number): void {
+    this.unkept = (this.unkept ?? 0) + count;
   }
 
   get lastedCounter(): TimeCounter {
@@ -181,10 +190,11 @@ export class Statistics {
 
   /** Counts an attempt. */
   note(attempt: EndedAttempt, ending: AttemptEnding): void {
-    const { queue, name, ranMs, waitedMs, lastedMs, failure } = attempt;
+    const { queue, name, ranMs, waitedMs, lastedMs, failure, dropsFailure } = attempt;
     const kind = this.#counterOf(queue, name);
     kind.count(ending, 1);
     if (failure?.noAlert) kind.countRoutine(ending, 1);
+    else if (dropsFailure && ending === "failed") kind.countUnkept(1);
     kind.ran.note(ranMs);
     if (waitedMs !== undefined) kind.waited.note(waitedMs);
     if (lastedMs !== undefined) kind.lastedCounter.note(lastedMs);
@@ -192,10 +202,11 @@ export class Statistics {
 
   /** Adds the counts of other statistics. */
   add({ kinds }: StatisticsRecord): void {
-    for (const { queue, name, ended, routine = {}, ran, waited, lasted } of kinds) {
+    for (const { queue, name, ended, routine = {}, unkept, ran, waited, lasted } of kinds) {
       const kind = this.#counterOf(queue, name);
       for (const [ending, count] of endingsIn(ended)) kind.count(ending, count);
       for (const [ending, count] of endingsIn(routine)) kind.countRoutine(ending, count);
+      if (unkept) kind.countUnkept(unkept);
       kind.ran.add(ran);
       kind.waited.add(waited);
       if (lasted) kind.lastedCounter.add(lasted);

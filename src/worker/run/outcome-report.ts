@@ -3,6 +3,7 @@
 import { hasListeners, publish } from "../../base/events/events.ts";
 import { isTimelineFollowed } from "../../base/events/timeline.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import type { Retention } from "../../broker/moves/retention.ts";
 import { hasSnoozedOrSlept, hasSteps } from "../../task/records/current.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
 import { isRoutinePause } from "../../task/steps/paused.ts";
@@ -24,6 +25,7 @@ export function reportOutcome(
   run: AttemptRun,
   outcome: RecordedOutcome,
   endedAt: number,
+  retention: Retention,
   { worker, statistics, recent }: ReportDeps,
 ): void {
   const { attempt, spec, reportToMiddleware: report } = run;
@@ -38,7 +40,9 @@ export function reportOutcome(
   const [{ name }, { queue }] = [ready, position];
   const failure = "error" in outcome ? outcome.error : undefined;
   const times = { ranMs, lastedMs: lastedMs(run, ending, endedAt), ...waited };
-  statistics?.note({ name, queue, failure, ...times }, ending);
+  // A step's failure is its parent's to handle, and that of a hook is a lasting finding.
+  const dropsFailure = retention.failedMs === 0 && !ready.parent && !spec?.hookOf;
+  statistics?.note({ name, queue, failure, dropsFailure, ...times }, ending);
   const routine = isDeployPause(outcome, endedAt - (state.pausedAt ?? endedAt));
   const countsAs = routine ? undefined : successOrFailure(outcome);
   if (countsAs) recent?.note(spec ?? ready, run.acceptingAgent, countsAs, endedAt);

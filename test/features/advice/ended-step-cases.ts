@@ -84,6 +84,7 @@ export const ENDED_STEPS: TaskStepCases<
   | "finishByHand"
   | "retryFailed"
   | "reviewExpired"
+  | "findUnkeptErrors"
   | "checkPlans"
   | "correctInputs"
   | "askWhy"
@@ -108,6 +109,23 @@ export const ENDED_STEPS: TaskStepCases<
     expect(stage.posts.at(-1)).toContain(`To list them, run: ${command}`);
     await stage.followAlerts();
     expect(stage.effects).toEqual(["sent"]);
+    return step();
+  },
+  async findUnkeptErrors(stage, step) {
+    const run = () => stage.effect("sent", coded("EREVOKED"));
+    const sms = defineTask({ name: "sms", retention: 0, run });
+    const errors: unknown[] = [];
+    const ignore = () => {};
+    const error = (...line: unknown[]) => void errors.push(line);
+    await stage.start([sms], { logger: { debug: ignore, info: ignore, warn: ignore, error } });
+    await sms.delayMany(Array(5).fill(undefined));
+    await stage.skip("2m");
+    await stage.finding("failures-not-kept");
+    expect(JSON.stringify(errors)).toContain("EREVOKED");
+    stage.isBroken = false;
+    await sms.delayMany(Array(5).fill(undefined));
+    await stage.skip("6m");
+    expect(stage.posts.at(-1)).toContain("RESOLVED failures-not-kept");
     return step();
   },
   async checkOutcome(stage, step) {
