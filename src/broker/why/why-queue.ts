@@ -41,7 +41,8 @@ import {
   type WaitingEntry,
 } from "../queues/waiting-entry.ts";
 import { viewWork, type WorkView } from "../queues/work-view.ts";
-import { type HeldTasks, SUSPECTS, type WhyReason } from "./reason.ts";
+import { oldestOf, type SampledAge } from "./oldest-types.ts";
+import { type HeldTasks, OLDEST, SUSPECTS, type WhyReason } from "./reason.ts";
 import { GRACE_MS, RULES, ruleOf } from "./rules.ts";
 import { NEXT, obstaclesTo, type QueueSnapshot } from "./why-waiting.ts";
 
@@ -60,7 +61,7 @@ const OLDEST_KEYS = 3;
 const OTHER_KEYS = { full: 16, small: 2 };
 
 /** A waiting task that was read. It represents `count` tasks of its subqueue. */
-interface SampledTask extends WaitingEntry {
+interface SampledTask extends WaitingEntry, SampledAge {
   readonly readyAt: number;
   readonly count: number;
 }
@@ -184,6 +185,7 @@ export function mergeHeld<Held extends HeldTasks>(held: readonly Held[], now: nu
       count: first.count + (other?.count ?? 0),
       ...(other?.atLeast && { atLeast: true }),
       names: isUnnamed ? [] : [...new Set([...first.names, ...(other?.names ?? [])])],
+      [OLDEST]: oldestOf([...(first[OLDEST] ?? []), ...(other?.[OLDEST] ?? [])]),
     });
   }
   // Idle work is meant to wait.
@@ -199,7 +201,7 @@ function isBetterExample(one: HeldTasks, other: HeldTasks): boolean {
 }
 
 /** Sampled tasks with the same obstacle. `first` is the one that has waited longest. */
-interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
+interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS | typeof OLDEST> {
   readonly first: SampledTask;
   /** The limit that has no permit for them. */
   readonly limit: string | undefined;
@@ -240,7 +242,8 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
     if (!first) return [];
     const count = members.reduce((sum, task) => sum + task.count, 0);
     const names = await namesOf(store, members, first);
-    const group = { limit: first.limit, obstacle: first.obstacle, first, count, names };
+    const { limit, obstacle } = first;
+    const group = { limit, obstacle, first, count, names, [OLDEST]: oldestOf(members) };
     const hasFullLimit = first.limits.some(
       (each) => hasHolders(each) && cache.obstacle([each], now),
     );
@@ -331,9 +334,10 @@ async function weightedInSubqueues(
  */
 function weighted(tasks: readonly WaitingEntry[], count = tasks.length): SampledTask[] {
   const each = Math.max(1, count / tasks.length);
-  return tasks.flatMap((task) => {
+  return tasks.flatMap((task, at) => {
     const isDamaged = !task.id && task.unreadKey === undefined;
     if (isDamaged || task.readyAt === undefined) return [];
-    return [{ ...task, readyAt: task.readyAt, count: each }];
+    const precedesUnsampled = each > 1 && at === tasks.length - 1;
+    return [{ ...task, readyAt: task.readyAt, count: each, precedesUnsampled }];
   });
 }
