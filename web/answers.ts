@@ -39,6 +39,8 @@ effect(() => {
       if (refused && refused.status >= 500) missed(refused);
       else {
         lost.value = undefined;
+        // The user's rights may have changed.
+        if (refused?.status === 403) readSession();
         shown[look]?.heard(answer, refused);
       }
     }

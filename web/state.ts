@@ -72,7 +72,7 @@ const url = location.pathname.replace(/\/?$/, "/");
 
 const TOKEN = `etask.token ${url}`;
 
-/** The token for the server, if there is one. All tabs of the browser have it. */
+/** The token for the server, if there is one. Once it is accepted, all tabs have it. */
 export const token = signal(localStorage.getItem(TOKEN) ?? undefined);
 addEventListener("storage", ({ key, newValue }) => {
   if (key === TOKEN) token.value = newValue ?? undefined;
@@ -83,10 +83,14 @@ export const client: ReadonlySignal<DashboardClient> = computed(() =>
   createClient({ url, token: token.value }),
 );
 
-/** Tries another token. */
+/** Tries another token. It is not stored yet, so that a wrong one never replaces the right one. */
 export function signIn(word: string): void {
-  localStorage.setItem(TOKEN, word);
   token.value = word;
+}
+
+/** Stores the token, which the server has accepted. */
+function keepToken(): void {
+  if (token.value !== undefined) localStorage.setItem(TOKEN, token.value);
 }
 
 /** The page to come back to after a login elsewhere, whose address cannot carry it. */
@@ -113,7 +117,7 @@ function readHash(): void {
   const [, given] = /[#&]token=([^&]+)/.exec(location.hash) ?? [];
   if (given) {
     history.replaceState(null, "", `${location.pathname}${location.search}#/`);
-    signIn(given);
+    signIn(decoded(given));
   }
   route.value = readRoute();
 }
@@ -136,12 +140,18 @@ export async function readSession(): Promise<void> {
   try {
     const found = await asked.get("session");
     if (asked !== client.value) return;
+    keepToken();
     session.value = found;
     refusal.value = undefined;
   } catch (error) {
     if (asked !== client.value) return;
+    // Only a user who has access is told about the store.
+    if (error instanceof DashboardError && error.code === "STORE_UNAVAILABLE") keepToken();
     if (isRefusal(error)) refusal.value = error;
-    else if (await isSentToLogin()) {
+    else if (isTokenUnusable(error)) {
+      const message = "This token cannot be sent. Check it for stray characters.";
+      refusal.value = new DashboardError(401, { code: "UNAUTHORIZED", message });
+    } else if (await isSentToLogin()) {
       const message = "Your session has expired. Sign in again to return to this page.";
       refusal.value = new DashboardError(401, { code: SIGNED_OUT, message });
     } else retry = setTimeout(readSession, SESSION_RETRY_MS);
@@ -164,6 +174,18 @@ async function isSentToLogin(): Promise<boolean> {
 /** Whether the server recognized the request and refuses access. */
 function isRefusal(error: unknown): error is DashboardError {
   return error instanceof DashboardError && (error.status === 401 || error.status === 403);
+}
+
+/** Whether the token does not fit into a header: by its characters, or by its length. */
+function isTokenUnusable(error: unknown): boolean {
+  if (!token.value) return false;
+  if (error instanceof DashboardError) return error.status === 400 || error.status === 431;
+  try {
+    new Headers({ authorization: `Bearer ${token.value}` });
+    return false;
+  } catch {
+    return true;
+  }
 }
 
 /** Whether the user has this right. */

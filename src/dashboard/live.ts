@@ -12,7 +12,8 @@ import { within } from "../base/async/within.ts";
 import { printableJson } from "../base/text/printable.ts";
 import type { Clock } from "../base/time/clock.ts";
 
-const LONG_STREAM_MS = 300_000;
+/** Whoever has lost access gets no data after 30 s. The rest is for reads that are under way. */
+const LONG_STREAM_MS = 25_000;
 /** Half of the 10 s that Docker waits for a container to stop. */
 const SHORT_STREAM_MS = 5_000;
 /** After this long without an event, a comment is sent, because proxies close silent streams. */

@@ -20,6 +20,7 @@ import {
   session,
   signIn,
   signInAgain,
+  token,
 } from "../state.ts";
 import { countText } from "../tab-counts.ts";
 import { aim, aimedMs, backToNow, moveTo } from "./moment.ts";
@@ -224,7 +225,7 @@ function Door() {
     <main class="door">
       <h1>{isSignedOut ? "You are signed out" : "etask"}</h1>
       <p>{message}</p>
-      {status === 401 && !isSignedOut ? (
+      {(status === 401 || token.value) && !isSignedOut ? (
         <form onSubmit={enter}>
           <label>
             Token

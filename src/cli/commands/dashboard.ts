@@ -9,7 +9,7 @@ import { type AddressInfo, isIP } from "node:net";
 import type { Command } from "commander";
 import { aborted } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { bearerOf } from "../../base/security/bearer.ts";
+import { bearerOf, fitsHeader } from "../../base/security/bearer.ts";
 import { addressText } from "../../base/text/address-text.ts";
 import { shellOption } from "../../base/text/shell-word.ts";
 import { collectOption, wholeNumber } from "../arguments.ts";
@@ -69,6 +69,12 @@ async function serve(cli: Cli, options: Options): Promise<void> {
         "or use --no-auth to allow access without a token.",
     );
   }
+  if (auth && given !== undefined && !fitsHeader(given)) {
+    throw new InvalidOptionsError(
+      "--token has a character that no browser can send, or ends with a space or a line break. " +
+        "Use ASCII letters, digits and punctuation.",
+    );
+  }
   if (!LOCAL.includes(host) && auth && given === undefined) {
     throw new InvalidOptionsError(
       `Other machines can reach ${host}: set --token, or use --no-auth to allow access without a token.`,
@@ -100,7 +106,7 @@ async function serve(cli: Cli, options: Options): Promise<void> {
     });
     const { port: taken } = server.address() as AddressInfo;
     const address = `http://${addressText({ host, port: taken })}/`;
-    const url = token === undefined ? address : `${address}#token=${token}`;
+    const url = token === undefined ? address : `${address}#token=${encodeURIComponent(token)}`;
     if (cli.output.json) cli.output.record({ url });
     else
       for (const line of [`The dashboard is at ${url}`, "Press Ctrl-C to stop."])

@@ -51,6 +51,8 @@ test.each([
   // The missing module ends the command even if it accepts the token.
   [["--token", "", "--app", "tasks.ts"], "--token is empty"],
   [["--token", " ", "--app", "tasks.ts"], "--token is empty"],
+  [["--token", "5€", "--app", "tasks.ts"], "no browser can send"],
+  [["--token", "word\n", "--app", "tasks.ts"], "ends with a space or a line break"],
   [["--port", "x"], "--port must be a whole number"],
   [["--app", "tasks.ts"], "tasks.ts does not exist"],
 ])("dashboard: %j is wrong usage", async (args, message) => {

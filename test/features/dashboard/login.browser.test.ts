@@ -1,6 +1,7 @@
 /** From a login to the page that somebody wants, in a real browser. */
 import type { Browser, BrowserContext } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { makeSandbox } from "../cli/command.ts";
 import { openPage, serveDashboard, startBrowser } from "./support.ts";
 
 describe("a login", () => {
@@ -31,6 +32,68 @@ describe("a login", () => {
     await page.getByText("There are no failed tasks.").waitFor();
     const third = await openTab(page.context(), `${served.url}#/tasks`);
     await third.getByText("No tasks yet.").waitFor();
+  });
+
+  /** A dashboard for the token `word`, which refuses any other with this status. */
+  function serveWithToken(status: number) {
+    return serveDashboard([], {
+      authorize: ({ url, headers }) => {
+        if (!url.includes("/api/") || headers.get("authorization") === "Bearer word") return "all";
+        return Response.json({ code: "UNAUTHORIZED", message: "No." }, { status });
+      },
+    });
+  }
+
+  test.for([
+    ["wrong", "wrod", 401],
+    ["forbidden", "wrod", 403],
+    ["not Latin-1", "word€", 401],
+    ["too long", "w".repeat(20_000), 401],
+  ] as const)("a token that is %s can be corrected", async ([, wrong, status]) => {
+    await using served = await serveWithToken(status);
+    await using watched = await openPage(browser, `${served.url}#token=${wrong}`);
+    const { page } = watched;
+    await page.getByLabel("Token").fill("word");
+    await page.getByRole("button", { name: "Sign in" }).click();
+    await page.getByText("No queues yet.").waitFor();
+    // Nor does it replace the right one.
+    const tab = await openTab(page.context(), `${served.url}#token=${wrong}`);
+    await tab.getByLabel("Token").waitFor();
+    await tab.reload();
+    await tab.getByText("No queues yet.").waitFor();
+  });
+
+  test("a mistyped token is said, also one that the browser has stored", async () => {
+    await using served = await serveWithToken(401);
+    await using watched = await openPage(browser, served.url);
+    const { page } = watched;
+    await page.getByLabel("Token").fill("word€");
+    await page.getByRole("button", { name: "Sign in" }).click();
+    await page.getByText("This token cannot be sent.").waitFor();
+    await page.evaluate('localStorage.setItem("etask.token /admin/etask/", "word€")');
+    await page.reload();
+    await page.getByText("This token cannot be sent.").waitFor();
+  });
+
+  test("the printed link works with any token", async () => {
+    await using sandbox = await makeSandbox();
+    const token = 'a+b%41%&c #"é=';
+    const server = sandbox.start("dashboard", "--port", "0", "--token", token);
+    const line = await server.line("stdout", (text) => text.includes("http://"));
+    await using watched = await openPage(browser, /http:\S+/.exec(line)?.[0] ?? "");
+    await watched.page.getByText("No queues yet.").waitFor();
+  });
+
+  test("an open page whose user loses access is closed without a click", async () => {
+    let isIn = true;
+    await using served = await serveDashboard([], { authorize: () => isIn && "all" });
+    await served.app.tasks.enqueue("mail", 1, { id: "early" });
+    await using watched = await openPage(browser, `${served.url}#/tasks?tab=all`);
+    const { page } = watched;
+    await page.getByRole("link", { name: "early" }).waitFor();
+    isIn = false;
+    await page.getByRole("button", { name: "Try again" }).waitFor();
+    expect(await page.getByRole("link", { name: "early" }).count()).toBe(0);
   });
 
   test("a login that has ended is said, and after a new one the page is back", async () => {
