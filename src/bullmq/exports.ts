@@ -19,6 +19,7 @@ export { PRIORITY_LIMIT } from "./job-options.ts";
 export {
   FlowProducer,
   JobScheduler,
+  type MissingClass,
   QueueEventsProducer,
   QueueKeys,
   QueueScheduler,
@@ -26,6 +27,7 @@ export {
   Repeat,
   Scripts,
 } from "./missing.ts";
+export * from "./missing-exports.ts";
 export { type MoveJobsOptions, type MoveReport, moveJobs } from "./move/move-jobs.ts";
 export type * from "./other-types.ts";
 export type { Processor } from "./processing.ts";
