@@ -1,13 +1,12 @@
 /** The actions on selected tasks, or on all that match. */
 import type { TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
+import { act, messageOf, notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { secondary } from "../pages/loaded.ts";
 import { may } from "../state.ts";
 import { confirm } from "./confirm.tsx";
 import { SEARCHED } from "./filters.tsx";
 import { repeatText } from "./repeat.ts";
-import { retryTask } from "./retry-plan.tsx";
 
 /** An action that a list offers. */
 export interface Deed {
@@ -54,7 +53,7 @@ export function wordsFor({ action, label }: Deed): { readonly yes: string; reado
 /** Acts on these tasks, after a question if that may do harm. */
 export async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
   const { action, label, done } = request;
-  if (action === "retry" && picked.length === 1) return retryTask(picked[0] as TaskRow);
+  if (action === "retry" && picked.length === 1) return retryOne(picked[0] as TaskRow);
   const tasks = picked.map(({ id, revision }) => ({ id, revision }));
   const repeats = action === "retry" ? repeatText(picked.map(({ state }) => state)) : "";
   const risky = picked.length > 1 || action === "remove" || repeats !== "";
@@ -65,6 +64,16 @@ export async function actOn(picked: readonly TaskRow[], request: Deed): Promise<
   if (!sure) return;
   const acted = await act({ action, tasks, ...request.options }, done);
   if (typeof secondary.value === "object") await secondary.value.askAboutCautioned(acted);
+}
+
+/** The first render does not need the dialog with a retry's plan. */
+async function retryOne(task: TaskRow): Promise<void> {
+  try {
+    const { retryTask } = await import("../pages/secondary.ts");
+    await retryTask(task);
+  } catch (error) {
+    notice.value = { text: messageOf(error), bad: true };
+  }
 }
 
 /** Retries these tasks as the button does. */
