@@ -26,6 +26,7 @@ const SMOKE = [
   "test/features/cli/retry-refusal.test.ts",
   "test/features/commands/command.test.ts",
   "test/features/dashboard/acts.test.ts",
+  "test/features/dashboard/outcomes.test.ts",
   "test/features/dashboard/page.test.ts",
   "test/features/dashboard/refusal.test.ts",
   "test/features/dashboard/task-feed.test.ts",

@@ -1,6 +1,6 @@
 /** Actions on all items that match a filter. The first render does not need them. */
 import type { Act, Acted, SeenTask } from "../src/client/index.ts";
-import { notice, say, send } from "./acting.ts";
+import { notice, outcomeText, say, send } from "./acting.ts";
 
 /** Asks how many items would be affected, with the first of them, before anything is done. */
 export function tryOut(request: Act): Promise<Acted | undefined> {
@@ -11,7 +11,7 @@ export function tryOut(request: Act): Promise<Acted | undefined> {
  * Executes an action on many items, a thousand at a time, until all are done or the user stops it.
  */
 export async function actOnAll(request: Act, done: string): Promise<Acted | undefined> {
-  let [count, isStopped] = [0, false];
+  let [count, requested, isStopped] = [0, 0, false];
   const refused: Acted["refused"][number][] = [];
   const warned = new Set<string>();
   const cautioned = new Map<string, SeenTask>();
@@ -23,14 +23,16 @@ export async function actOnAll(request: Act, done: string): Promise<Acted | unde
     const acted = await send({ ...request, ...(cursor && { cursor }) } as Act);
     if (!acted) return undefined;
     count += acted.done;
+    requested += acted.requested ?? 0;
     refused.push(...acted.refused);
     for (const id of acted.warned ?? []) warned.add(id);
     for (const task of acted.cautioned ?? []) cautioned.set(task.id, task);
     cursor = acted.cursor;
-    notice.value = { text: `${count.toLocaleString("en")} ${done} so far…`, stop };
+    const soFar = outcomeText({ done: count, requested, ids: [] }, done);
+    notice.value = { text: `${soFar} so far…`, stop };
   } while (cursor !== undefined && !isStopped);
   const skipped = { warned: [...warned], cautioned: [...cautioned.values()] };
-  const all = { done: count, refused, ids: [], cursor, ...skipped };
+  const all = { done: count, requested, refused, ids: [], cursor, ...skipped };
   say(all, done);
   return isStopped ? undefined : all;
 }

@@ -47,11 +47,27 @@ function skippedFor(ids: readonly string[], why: string, next: string): string {
 
 /** Reports the outcome of an action. */
 export function say(acted: Acted, done: string): void {
-  const [[first], [id], skipped] = [acted.refused, acted.ids, skippedText(acted)];
-  const what = acted.done === 1 && id ? shortId(id) : acted.done.toLocaleString("en");
+  const [[first], skipped] = [acted.refused, skippedText(acted)];
+  const outcome = outcomeText(acted, done);
   notice.value = first
-    ? { text: `${what} ${done}; ${shortId(first.id)}: ${first.why}${skipped}`, bad: true }
-    : { text: `${what} ${done}.${skipped}`, bad: skipped !== "" };
+    ? { text: `${outcome}; ${shortId(first.id)}: ${first.why}${skipped}`, bad: true }
+    : { text: `${outcome}.${skipped}`, bad: skipped !== "" };
+}
+
+/** What has happened according to the server. `done` is the word for what was asked for. */
+export function outcomeText(
+  { done: count, ids: [id], requested = 0, enqueued }: Omit<Acted, "refused" | "cursor">,
+  done: string,
+): string {
+  if (id && enqueued) {
+    const has = enqueued === "joined" ? "already has this key" : "now has this input";
+    return `No task was created: ${shortId(id)} ${has}`;
+  }
+  const what = (part: number) => (count === 1 && id ? shortId(id) : part.toLocaleString("en"));
+  const changed = `${what(count - requested)} ${done}`;
+  if (requested === 0) return changed;
+  const asked = `${what(requested)} asked to stop`;
+  return requested === count ? asked : `${changed}, ${asked}`;
 }
 
 /** Resolves to `undefined` if the request has failed, and reports that. */

@@ -36,7 +36,8 @@ effect(() => {
     for await (const each of from.followAll(asked, { signal: stop.signal, onLost: missed })) {
       const { look, answer, refused } = each;
       if (stop.signal.aborted) return;
-      if (refused && refused.status >= 500) missed(refused);
+      // Status 500 is a fault in this one answer, and its message says where to look.
+      if (refused && refused.status > 500) missed(refused);
       else {
         lost.value = undefined;
         shown[look]?.heard(answer, refused);

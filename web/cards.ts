@@ -19,6 +19,26 @@ export function keyOf({ key, text }: Concern): string {
   return key ?? text;
 }
 
+/** One such finding names all affected queues or nodes, so its key changes when another joins. */
+const GATHERING: readonly Concern["code"][] = [
+  "no-worker",
+  "agents-unreachable",
+  "certificate-expired",
+  "nodes-drained",
+];
+
+/** What a finding is recognized by when the overview is read again, the most exact first. */
+function marksOf(concern: Concern): string[] {
+  const { code } = concern;
+  return GATHERING.includes(code) ? [keyOf(concern), `any ${code}`] : [keyOf(concern)];
+}
+
+/** The present state of a card's findings, wherever they are shown now. */
+export function stillOpen({ alike }: Card, concerns: readonly Concern[]): Concern[] {
+  const marks = new Set(alike.flatMap(marksOf));
+  return concerns.filter((concern) => marksOf(concern).some((mark) => marks.has(mark)));
+}
+
 /**
  * The cards that explain other findings first, then the worst. A card keeps the id that the card of
  * one of its findings had `before`.
@@ -30,12 +50,13 @@ export function cardsOf(concerns: readonly Concern[], before: readonly Card[] = 
     (a, b) => explains(b) - explains(a) || rankOf(a) - rankOf(b),
   );
   const idsBefore = new Map(
-    before.flatMap(({ id, alike }) => alike.map((one) => [keyOf(one), id])),
+    before.flatMap(({ id, alike }) => alike.flatMap(marksOf).map((mark) => [mark, id])),
   );
   const taken = new Set<string>();
   return groups.map((group) => {
     const keys = group.alike.map(keyOf);
-    const candidates = [...keys.flatMap((key) => idsBefore.get(key) ?? []), ...keys];
+    const known = group.alike.flatMap(marksOf).flatMap((mark) => idsBefore.get(mark) ?? []);
+    const candidates = [...known, ...keys];
     const id = candidates.find((each) => !taken.has(each)) ?? `apart ${keys[0]}`;
     taken.add(id);
     return { ...group, id };

@@ -81,6 +81,10 @@ export interface TaskRow extends ShownProgress {
   readonly stopping?: true | undefined;
   /** Its replay has failed, and it waits for a fix of its code. Its state is `scheduled`. */
   readonly paused?: true | undefined;
+  /** A cancel has asked it to stop, and it has not ended yet. */
+  readonly cancelling?: true | undefined;
+  /** It was cancelled, although its handler had not stopped. */
+  readonly abandoned?: true | undefined;
   /** Its error has `noAlert`. */
   readonly routine?: true | undefined;
   readonly worker: string | undefined;
@@ -255,7 +259,10 @@ export interface ScheduleList extends ShownMoment {
 /** One schedule with its next runs. */
 export interface ScheduleAnswer extends ShownMoment {
   readonly schedule: Arrived<ScheduleView>;
+  /** Without jitter; none while it is paused or stopped. */
   readonly next: readonly string[];
+  /** Whether the server's `redact` has changed the input, which then cannot be replaced. */
+  readonly inputRedacted?: boolean;
 }
 
 /** An agent as from `app.agents.list`, without its number of running calls. */
@@ -538,13 +545,23 @@ export interface Acted {
   readonly warned?: readonly string[];
   /** Those of them whose plans have cautions, but no warnings. */
   readonly cautioned?: readonly SeenTask[];
+  /** For a cancel: how many of `done` were only asked to stop; absent if none. */
+  readonly requested?: number | undefined;
+  /**
+   * For `enqueue` and `trigger`, if no task was created: the one in `ids` was joined, or its input
+   * was replaced.
+   */
+  readonly enqueued?: "joined" | "replaced";
   /** The first 20 changed items. */
   readonly ids: readonly string[];
   /** Present if more items match. */
   readonly cursor: string | undefined;
 }
 
-/** The error of a refused request. `code` is one of etask's errors, or `FORBIDDEN`, `NOT_FOUND`. */
+/**
+ * The error of a refused request. `code` is one of etask's errors, or `FORBIDDEN`, `NOT_FOUND`,
+ * `REDACT_FAILED` or `INTERNAL`.
+ */
 export interface Refused {
   readonly code: string;
   readonly message: string;

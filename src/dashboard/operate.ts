@@ -22,7 +22,7 @@ import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
 import { CLAIM_KINDS } from "../task/keys/claim-keys.ts";
 import { requireRight, type Visitor } from "./access.ts";
-import type { Redaction } from "./redaction.ts";
+import { hidesScheduleInput, type Redaction } from "./redaction.ts";
 import { Forbidden, NotFound } from "./refusal.ts";
 
 /** Most tasks that one request changes, so that the user sees the progress and can stop. */
@@ -79,6 +79,7 @@ export async function runOperation<Result>(
       ...(requester.mayHideData && { redact: requester.redact }),
     });
   if (requester.hasCustomRedact) await requireVisibleInputs(requester, input, run);
+  if (name === "schedules.edit") await requireVisibleScheduleInput(requester, input);
   const result = await run();
   return (redactResult ? redactResult(result as never, requester.redact) : result) as Result;
 }
@@ -149,6 +150,20 @@ async function requireVisibleInputs(
         "Leave the input out, or change it with etask tasks edit.",
     );
   });
+}
+
+/** Refuses to overwrite the input of a schedule if parts of it are hidden from the user. */
+async function requireVisibleScheduleInput(
+  requester: Requester,
+  { name, input }: OperationInput,
+): Promise<void> {
+  if (!requester.hasCustomRedact || input === undefined) return;
+  const schedule = await requester.app.schedules.get(name as string);
+  if (!schedule || !hidesScheduleInput(requester, schedule)) return;
+  throw new InvalidOptionsError(
+    `Parts of the input of ${name} are hidden from you, and a new input would overwrite them. ` +
+      "Leave the input out, or change it with etask schedules edit.",
+  );
 }
 
 /** Throws unless the task's definition or the request names a queue. */

@@ -7,11 +7,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { copyJson } from "../base/values/json.ts";
 import type { TaskView } from "../index.ts";
+import { nextTaskOf, type ScheduleView } from "../schedule/schedule-view.ts";
 import { withoutPayloads } from "../task/read/without-payloads.ts";
 import type { Visitor } from "./access.ts";
 import { coveringCopies } from "./copied-inputs.ts";
 import { applyCustomRedact } from "./custom-redact.ts";
-import { Forbidden } from "./refusal.ts";
+import { Forbidden, RedactFailed } from "./refusal.ts";
 
 /**
  * Removes what the user must not see from a task. Every error, including those of earlier attempts
@@ -35,13 +36,15 @@ export interface Redaction {
 export function redactionFor({ rights, user }: Visitor, custom: Redact | undefined): Redaction {
   const hasCustomRedact = custom !== undefined;
   const maySeePayloads = rights.has("payloads");
-  const applyCustom = (task: TaskView) =>
-    custom
-      ? applyCustomRedact(
-          task,
-          coveringCopies((each) => custom(each, user)),
-        )
-      : task;
+  const applyCustom = (task: TaskView) => {
+    if (!custom) return task;
+    const redact = coveringCopies((each) => custom(each, user));
+    try {
+      return applyCustomRedact(task, redact);
+    } catch (error) {
+      throw new RedactFailed(task, error);
+    }
+  };
   // The input is copied, because the function may modify it in place.
   const visibleInput = (task: TaskView) =>
     applyCustom({ ...task, input: copyJson(task.input) }).input;
@@ -51,6 +54,11 @@ export function redactionFor({ rights, user }: Visitor, custom: Redact | undefin
     hasCustomRedact,
     hidesInput: (task) => hasCustomRedact && !isDeepStrictEqual(visibleInput(task), task.input),
   };
+}
+
+/** Whether the application's `redact` changes the input of a schedule. */
+export function hidesScheduleInput({ hidesInput }: Redaction, schedule: ScheduleView): boolean {
+  return hidesInput(nextTaskOf(schedule));
 }
 
 /**

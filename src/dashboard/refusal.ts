@@ -1,6 +1,6 @@
 /** Maps errors to the HTTP statuses and JSON bodies of the dashboard's API. */
 
-import { isEtaskError } from "../base/errors.ts";
+import { isEtaskError, messageOf } from "../base/errors.ts";
 import { UnsupportedBodyError } from "../base/text/body.ts";
 import type { Refused } from "../client/contract.ts";
 
@@ -9,6 +9,22 @@ export class Forbidden extends Error {}
 
 /** The requested thing does not exist. */
 export class NotFound extends Error {}
+
+/**
+ * The application's `redact` has failed. What it threw may quote the data that it was meant to
+ * hide, so `message` is for the log, and users get `shown`.
+ */
+export class RedactFailed extends Error {
+  readonly shown: string;
+
+  constructor(task: { readonly id: string; readonly name: string }, cause: unknown) {
+    super(`redact failed for task ${task.id}: ${messageOf(cause)}`, { cause });
+    const what = cause instanceof Error ? ` with ${cause.constructor.name}` : "";
+    this.shown =
+      `The dashboard's redact function failed${what} for a task of the type ${task.name}, so this ` +
+      "cannot be shown. The server's log has the error and the task's id.";
+  }
+}
 
 /** HTTP statuses by etask error code. Other codes are temporary conflicts, and get 409. */
 const STATUSES: Readonly<Record<string, number>> = {
@@ -33,6 +49,7 @@ const STATUSES: Readonly<Record<string, number>> = {
 export function refusedWith(error: unknown): { readonly status: number; readonly body: Refused } {
   if (error instanceof Forbidden) return refused(403, "FORBIDDEN", error.message);
   if (error instanceof NotFound) return refused(404, "NOT_FOUND", error.message);
+  if (error instanceof RedactFailed) return refused(500, "REDACT_FAILED", error.shown);
   if (error instanceof UnsupportedBodyError) return refused(415, error.code, error.message);
   if (isEtaskError(error)) {
     const { code, id, applied, missing } = error as typeof error & Refused;

@@ -40,6 +40,8 @@ const FOLLOWED_VIEWS_MAX = 10;
 const OPERATIONS_MAX = 10_000;
 const IDS_PUBLISHED = 20;
 
+type Receipt = { readonly id: string; readonly enqueued?: string };
+
 /** Answers all requests to a dashboard. */
 export class Responder {
   readonly #app: App;
@@ -195,13 +197,14 @@ export class Responder {
 /**
  * What an operation has changed, for the event. A bulk change returns `ids`, a bulk enqueue
  * `items`, and a change of one task its `id`. Anything else, such as a queue, is named in the
- * input.
+ * input. An enqueue that has joined a task has changed nothing.
  */
 function changedIdsOf(
-  result: { ids?: string[]; items?: { id: string }[]; id?: string },
+  result: { ids?: string[]; items?: Receipt[] } & Partial<Receipt>,
   input: { name?: string; queue: string },
 ): string[] {
-  const itemIds = result.items?.map(({ id }) => id);
+  if (result.enqueued === "joined") return [];
+  const itemIds = result.items?.filter(({ enqueued }) => enqueued !== "joined").map(({ id }) => id);
   return result.ids ?? itemIds ?? [result.id ?? input.name ?? input.queue];
 }
 

@@ -166,6 +166,12 @@ export function redactedSchedule(
   schedule: ScheduleView,
   redact: (task: TaskView) => TaskView,
 ): ScheduleView {
+  const { input, headers } = redact(nextTaskOf(schedule));
+  return { ...schedule, input, headers };
+}
+
+/** A stand-in for the task that a schedule would create next. */
+export function nextTaskOf(schedule: ScheduleView): TaskView {
   const { name, task, queue, priority, createdAt, nextRun = createdAt, revision } = schedule;
   const spec = {
     id: name,
@@ -178,6 +184,5 @@ export function redactedSchedule(
     schedule: { name, tick: nextRun.getTime() },
     createdAt: createdAt.getTime(),
   };
-  const { input, headers } = redact(viewOf({ spec, revision }));
-  return { ...schedule, input, headers };
+  return viewOf({ spec, revision });
 }

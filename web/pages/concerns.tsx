@@ -1,9 +1,9 @@
 /** The part of the overview that says what needs attention. */
 import { useMemo, useRef } from "preact/hooks";
 import type { Concern, Overview, RoutineStreak } from "../../src/client/index.ts";
-import { type Card, cardsOf, keyOf, rankOf } from "../cards.ts";
+import { type Card, cardsOf, keyOf, rankOf, stillOpen } from "../cards.ts";
 import { tasksText } from "../parts/filters.tsx";
-import { Renew, useStill } from "../parts/still.tsx";
+import { Renew, type Standing, useStill } from "../parts/still.tsx";
 import { linkTo, past } from "../state.ts";
 import { ConcernCard } from "./concern-card.tsx";
 
@@ -39,12 +39,19 @@ export function Concerns({
       </div>
       <ul class={isGrave ? "concerns grave" : "concerns"}>
         {standing.map((each) => (
-          <ConcernCard key={each.item.id} of={each} />
+          <ConcernCard key={each.item.id} of={unlessOpen(each, of)} />
         ))}
       </ul>
       {streaks}
     </section>
   );
+}
+
+/** A card whose findings have only moved to another card is not struck out. */
+function unlessOpen(standing: Standing<Card>, concerns: readonly Concern[]): Standing<Card> {
+  const [first, ...others] = standing.isGone ? stillOpen(standing.item, concerns) : [];
+  if (!first) return standing;
+  return { item: { ...standing.item, alike: [first, ...others] }, isGone: false };
 }
 
 /** Old failures are no alarm, but somebody may still have to retry them. */

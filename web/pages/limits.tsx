@@ -63,22 +63,29 @@ function usedText({ kind, used, usedExact }: Limit): string {
 }
 
 function LimitState({ of: limit }: { readonly of: Limit }) {
-  const { paused, keyed, kind, used, count, waiting } = limit;
+  const { paused, keyed } = limit;
   const all = paused.find(({ key }) => key === undefined);
   if (all) return <PauseState of={all} />;
   if (paused.length > 0) {
     const keys = paused.length === 1 ? "1 key" : `${paused.length} keys`;
     return <span class="state scheduled paused">{keys} paused</span>;
   }
+  return <Room of={limit} isSum={keyed} />;
+}
+
+/** Whether tasks can start. `isSum`: the figures add up all keys, of which any may be full. */
+function Room({
+  of: { kind, budget, used, count, waiting },
+  isSum = false,
+}: {
+  readonly of: Pick<Limit, "kind" | "used" | "count" | "waiting"> & Pick<Allowed, "budget">;
+  readonly isSum?: boolean;
+}) {
+  if (kind === "ready" || waiting === 0) return <span class="state succeeded">open</span>;
+  if (!isSum && used >= count) return <span class="state scheduled">full</span>;
   // A budget can have room, but too little for the next task.
-  if (limit.budget && waiting > 0 && (keyed || used < count))
-    return <span class="faint">tasks wait</span>;
-  const isFull = !keyed && kind !== "ready" && waiting > 0 && used >= count;
-  return isFull ? (
-    <span class="state scheduled">full</span>
-  ) : (
-    <span class="state succeeded">open</span>
-  );
+  if (isSum || budget) return <span class="faint">tasks wait</span>;
+  return <span class="state succeeded">open</span>;
 }
 
 function PauseState({ of: { until } }: { readonly of: Pause }) {
@@ -106,8 +113,12 @@ export function LimitPage({ name }: { readonly name: string }) {
   );
 }
 
-/** A key that is no longer listed: nothing uses it or waits for it. */
-const IDLE = { used: 0, waiting: 0, tasks: [], paused: undefined };
+/** A key that is no longer listed, with its present settings and nothing of its former use. */
+function unlisted(limit: Detail, key = ""): Key {
+  const { count, perMs } = (Object.hasOwn(limit.keys, key) && limit.keys[key]) || limit;
+  const paused = limit.paused.find((each) => each.key === key);
+  return { key, count, ...(perMs && { perMs }), paused, used: 0, waiting: 0, tasks: [] };
+}
 
 function LimitFacts({ of: { limit: of, first = [], reason } }: { readonly of: LimitAnswer }) {
   const { perKey, moreKeys, waiting } = of;
@@ -167,7 +178,8 @@ function LimitFacts({ of: { limit: of, first = [], reason } }: { readonly of: Li
               <KeyRow
                 key={item.key}
                 of={of}
-                row={isGone && !moreKeys ? { ...item, ...IDLE } : item}
+                row={isGone ? unlisted(of, item.key) : item}
+                isUnknown={isGone && moreKeys}
               />
             ))}
           </Table>
@@ -230,8 +242,19 @@ function letsText({ kind, budget, count, perMs = 0 }: Allowed): string {
   return texts[kind];
 }
 
-function KeyRow({ of, row }: { readonly of: Detail; readonly row: Key }) {
-  const { key = "", paused, used, waiting } = row;
+function KeyRow({
+  of,
+  row,
+  isUnknown,
+}: {
+  readonly of: Detail;
+  readonly row: Key;
+  /** Its use was not read, because other keys are busier. */
+  readonly isUnknown: boolean;
+}) {
+  const { key = "", used, waiting } = row;
+  const paused = row.paused ?? of.paused.find((each) => each.key === undefined);
+  const room = isUnknown ? "–" : <Room of={{ ...of, ...row }} />;
   const isOwn = Object.hasOwn(of.keys, key);
   return (
     <tr>
@@ -240,10 +263,10 @@ function KeyRow({ of, row }: { readonly of: Detail; readonly row: Key }) {
         {allowsText({ ...row, kind: of.kind, budget: of.budget })}
         {isOwn && <span class="faint"> (override)</span>}
       </td>
-      <td class="number">{used.toLocaleString("en")}</td>
-      <td class="number">{waiting.toLocaleString("en")}</td>
+      <td class="number">{isUnknown ? "–" : used.toLocaleString("en")}</td>
+      <td class="number">{isUnknown ? "–" : waiting.toLocaleString("en")}</td>
       <td class="cut">
-        {paused ? <PauseState of={paused} /> : <span class="faint">open</span>}
+        {paused ? <PauseState of={paused} /> : room}
         {paused?.reason && `: ${paused.reason}`}
       </td>
       <td>

@@ -45,30 +45,58 @@ export function QueueTable({ rows }: { readonly rows: readonly Queue[] }) {
       name="queues"
       head={["Queue", "Waiting", "Longest wait", "Running", ...counts, "Slots", "Workers", "State"]}
     >
-      {standing.map(({ item: queue, isGone }) => (
-        <tr key={queue.queue} class={isGone ? "gone" : ""}>
-          <th scope="row">
-            <a href={linkTo("queue", queue.queue)}>{queue.queue}</a>
-          </th>
-          <td class="number">{queue.waiting.toLocaleString("en")}</td>
-          <td>
-            <LongestWait of={queue} />
-          </td>
-          <td class="number">{queue.running.toLocaleString("en")}</td>
-          {counts.length > 0 && (
-            <>
-              <td class="number">{countText(queue.scheduled, queue.scheduledExact)}</td>
-              <td class="number">{countText(queue.failed, queue.failedExact)}</td>
-            </>
-          )}
-          <td class="number">{queue.slots.toLocaleString("en")}</td>
-          <td class="number">{queue.workers}</td>
-          <td>
-            <QueueState of={queue} />
-          </td>
-        </tr>
+      {standing.map(({ item, isGone }) => (
+        <QueueRow
+          key={item.queue}
+          of={isGone ? { ...item, ...UNUSED } : item}
+          isGone={isGone}
+          hasCounts={counts.length > 0}
+        />
       ))}
     </Table>
+  );
+}
+
+/** A queue that is no longer listed has neither tasks nor workers. */
+const UNUSED = {
+  waiting: 0,
+  waitingSince: undefined,
+  held: [],
+  running: 0,
+  slots: 0,
+  workers: 0,
+};
+
+function QueueRow({
+  of: queue,
+  isGone,
+  hasCounts,
+}: {
+  readonly of: Queue;
+  readonly isGone: boolean;
+  readonly hasCounts: boolean;
+}) {
+  const count = (of?: number, isExact?: boolean) => (isGone ? "–" : countText(of, isExact));
+  return (
+    <tr class={isGone ? "gone" : ""}>
+      <th scope="row">
+        <a href={linkTo("queue", queue.queue)}>{queue.queue}</a>
+      </th>
+      <td class="number">{queue.waiting.toLocaleString("en")}</td>
+      <td>
+        <LongestWait of={queue} />
+      </td>
+      <td class="number">{queue.running.toLocaleString("en")}</td>
+      {hasCounts && (
+        <>
+          <td class="number">{count(queue.scheduled, queue.scheduledExact)}</td>
+          <td class="number">{count(queue.failed, queue.failedExact)}</td>
+        </>
+      )}
+      <td class="number">{queue.slots.toLocaleString("en")}</td>
+      <td class="number">{queue.workers}</td>
+      <td>{isGone ? <span class="faint">not in use</span> : <QueueState of={queue} />}</td>
+    </tr>
   );
 }
 

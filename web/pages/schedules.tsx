@@ -10,6 +10,7 @@ import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, dateText, durationText } from "../parts/time.tsx";
 import { lookOf } from "../shown-state.ts";
 import { linkTo, may, past } from "../state.ts";
+import { ScheduleEdit } from "./schedule-edit.tsx";
 
 type Schedule = ScheduleList["rows"][number];
 
@@ -38,7 +39,12 @@ export function SchedulesPage() {
                     <a href={linkTo("schedule", schedule.name)}>{schedule.name}</a>
                   </th>
                   <td class="words">{schedule.task}</td>
-                  <td class="words">{rhythmText(schedule)}</td>
+                  <td class="words">
+                    {rhythmText(schedule)}
+                    {schedule.jitter > 0 && (
+                      <span class="faint">, up to {durationText(schedule.jitter)} later</span>
+                    )}
+                  </td>
                   <td>
                     {schedule.declared?.droppedAt && (
                       <span class="state failed" title="The app no longer declares it.">
@@ -67,7 +73,7 @@ export function SchedulesPage() {
 
 function rhythmText({ every, cron, at, timeZone }: Schedule): string {
   if (every !== undefined) return `every ${durationText(every)}`;
-  if (cron !== undefined) return timeZone === "UTC" ? cron : `${cron} (${timeZone})`;
+  if (cron !== undefined) return `${cron} (${timeZone})`;
   return at ? `once, ${dateText(at)}` : "";
 }
 
@@ -102,7 +108,7 @@ export function SchedulePage({ name }: { readonly name: string }) {
         Schedule {name}
       </Heading>
       <Answer of={answer}>
-        {({ schedule, next }) => (
+        {({ schedule, next, inputRedacted = false }) => (
           <>
             <p>
               Runs <strong>{schedule.task}</strong> {schedule.cron && "at "}
@@ -124,19 +130,7 @@ export function SchedulePage({ name }: { readonly name: string }) {
               </p>
             )}
             <div class="columns">
-              <section aria-labelledby="next">
-                <h2 id="next">Next runs</h2>
-                <ol class="plain">
-                  {next.map((at) => (
-                    <li key={at}>
-                      <Clock at={at} />{" "}
-                      <span class="faint">
-                        <Ago at={at} />
-                      </span>
-                    </li>
-                  ))}
-                </ol>
-              </section>
+              <NextRuns of={schedule} times={next} />
               <section aria-labelledby="last">
                 <h2 id="last">Last runs</h2>
                 <ol class="plain">
@@ -161,10 +155,37 @@ export function SchedulePage({ name }: { readonly name: string }) {
                 <Json value={schedule.input} />
               </>
             )}
+            <ScheduleEdit key={schedule.name} of={schedule} inputRedacted={inputRedacted} />
           </>
         )}
       </Answer>
     </>
+  );
+}
+
+function NextRuns({
+  of: { paused, jitter },
+  times,
+}: {
+  readonly of: Schedule;
+  readonly times: readonly string[];
+}) {
+  return (
+    <section aria-labelledby="next">
+      <h2 id="next">Next runs</h2>
+      <ol class="plain">
+        {times.map((at) => (
+          <li key={at}>
+            <Clock at={at} />{" "}
+            <span class="faint">
+              <Ago at={at} />
+            </span>
+          </li>
+        ))}
+      </ol>
+      {times.length === 0 && <p class="faint">{paused ? "None while it is paused." : "None."}</p>}
+      {jitter > 0 && <p class="faint">Jitter delays each run by up to {durationText(jitter)}.</p>}
+    </section>
   );
 }
 
@@ -204,7 +225,7 @@ function ScheduleActions({
         pause={pause}
         resume={() => act({ action: "resumeSchedule", schedule, revision }, "resumed")}
       />
-      {!declared && (
+      {(!declared || declared.droppedAt) && (
         <Menu
           items={[{ label: "Remove", run: () => removeSchedule(schedule), isDangerous: true }]}
         />

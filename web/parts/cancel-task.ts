@@ -18,6 +18,5 @@ export async function cancelTask(
   });
   if (reason === undefined) return;
   // A running task changes all the time, so the cancel does not depend on its revision.
-  const done = state === "running" ? "asked to stop" : "cancelled";
-  await act({ action: "cancel", tasks: [{ id }], reason }, done);
+  await act({ action: "cancel", tasks: [{ id }], reason }, "cancelled");
 }

@@ -11,11 +11,16 @@ const LINES_SHOWN = 500;
 /** The handler's log, updated live. */
 export function Log({ id }: { readonly id: string }) {
   const log = useSignal<LogAnswer>({ lines: [], dropped: 0 });
+  const showsAll = useSignal(false);
+  const fault = useSignal<string | undefined>(undefined);
   const at = past.value;
   useEffect(() => {
     log.value = { lines: [], dropped: 0 };
+    showsAll.value = false;
+    fault.value = undefined;
   }, [id, at]);
-  useView("log", { id, at }, (answer) => {
+  useView("log", { id, at }, (answer, refused) => {
+    fault.value = refused?.status === 500 ? refused.message : undefined;
     if (!answer) return;
     const { lines, dropped, reset } = answer as LogAnswer;
     // A new connection repeats the log from its first line, which may have changed since.
@@ -28,7 +33,11 @@ export function Log({ id }: { readonly id: string }) {
   const { lines, dropped } = log.value;
   const found = lines.filter(({ text }) => text.toLowerCase().includes(wanted.value.toLowerCase()));
   const scroll = useScrollAlong(found.length);
-  if (lines.length === 0 && dropped === 0) return null;
+  const folded = showsAll.value ? 0 : Math.max(0, found.length - LINES_SHOWN);
+  const showAll = () => {
+    showsAll.value = true;
+  };
+  if (lines.length === 0 && dropped === 0 && !fault.value) return null;
   return (
     <section aria-labelledby="log">
       <div class="heading">
@@ -44,9 +53,18 @@ export function Log({ id }: { readonly id: string }) {
           />
         </label>
       </div>
+      {fault.value && <p class="note bad">{fault.value}</p>}
+      {folded > 0 && (
+        <p class="faint">
+          These are the last {LINES_SHOWN} of {found.length.toLocaleString("en")} lines.{" "}
+          <button type="button" onClick={showAll}>
+            Show all
+          </button>
+        </p>
+      )}
       <div class="log" role="log" aria-live="off" aria-label="Log" {...scroll}>
         {dropped > 0 && <p class="faint">{dropped} earlier lines are not kept.</p>}
-        {found.slice(-LINES_SHOWN).map((line) => (
+        {found.slice(folded).map((line) => (
           <LogLine key={line.line} of={line} />
         ))}
       </div>

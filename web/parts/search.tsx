@@ -59,7 +59,8 @@ export function Search() {
   const submit = async (event: Event) => {
     event.preventDefault();
     if (text === "") return;
-    const isExact = (each: Choice) => each.text === text;
+    // The list of a tag would look complete, but lacks the tasks that have the text elsewhere.
+    const isExact = (each: Choice) => each.text === text && each.is !== "tag";
     const known =
       choices[chosen.value] ?? choices.find(isExact) ?? (await storedFor(text)).find(isExact);
     go(known?.link ?? linkToText(text));

@@ -145,6 +145,8 @@ function Row({
       )}
       <td class="is">
         <State of={isThere(row) ? shownStateOf(row) : "removed"} />{" "}
+        {isThere(row) && row.cancelling && <span class="at-step">asked to stop</span>}
+        {isThere(row) && row.abandoned && <span class="at-step">did not stop</span>}
         {row.finishedAt === undefined && row.shownPercent !== undefined && (
           <Bar percent={row.shownPercent} label={`Progress of ${id}`} />
         )}

@@ -13,7 +13,7 @@ import type { FailReason } from "../../task/records/entry-records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { isRefusedResult } from "../retry/done-work.ts";
 import { CHANGES, retryPlan } from "./changes.ts";
-import { because, type WhyReason, withError } from "./reason.ts";
+import { because, type WhyReason, withDetails, withError } from "./reason.ts";
 
 /** Completes "It failed because …" for each stored reason. */
 const FAILED: Record<FailReason, string> = {
@@ -24,6 +24,8 @@ const FAILED: Record<FailReason, string> = {
   "total-timeout": "it exceeded its total timeout",
   "worker-lost": "its worker was lost each time",
 };
+
+const NOT_STOPPED = "Its handler had not stopped by then, and may have gone on working";
 
 /** Texts that users wrote are taken only from the `redacted` task. */
 export function whyEnded(
@@ -40,8 +42,11 @@ export function whyEnded(
       if (end.resolved)
         return because("succeeded", `It was resolved ${ago}${byWhom(redacted.resolved ?? {})}`);
       return because("succeeded", `It succeeded ${ago}, in attempt ${end.attempt}`);
-    case "cancelled":
-      return because("cancelled", `It was cancelled ${ago}${byWhom(redacted.cancel ?? {})}`, retry);
+    case "cancelled": {
+      const text = `It was cancelled ${ago}${byWhom(redacted.cancel ?? {})}`;
+      const reason = because("cancelled", text, retry);
+      return end.cancel?.forced ? withDetails(reason, [NOT_STOPPED]) : reason;
+    }
     case "expired":
       return because("expired", `It expired ${ago}: no worker started it in time${hook}`, retry);
     default: {

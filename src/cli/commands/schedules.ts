@@ -7,6 +7,7 @@
 import type { Command } from "commander";
 import { taskFields } from "../../app/operations/fields.ts";
 import { firstFew } from "../../base/text/first-few.ts";
+import { durationText } from "../../base/time/duration.ts";
 import type { Page, ScheduleView } from "../../index.ts";
 import { EDITED_TASK_OPTIONS } from "../../schedule/edit-schedule.ts";
 import { requireScheduleName } from "../../schedule/resolve-schedule.ts";
@@ -54,7 +55,10 @@ export function addSchedules(program: Command, cli: Cli): void {
     },
     trigger: {
       examples: ["nightly"],
-      render: ({ output }, { id }: { id: string }) => output.line(id),
+      render: ({ output }, { id, created }: { id: string; created: boolean }) => {
+        output.line(id);
+        if (!created) output.note(`task ${id} already exists; no new task was created`, { id });
+      },
     },
     remove: REMOVE,
   });
@@ -105,6 +109,9 @@ const PREVIEW: Presentation = {
     const { runs, timeZone } = await perform<Preview>(run, "schedules.preview", run.input);
     for (const each of runs) print(run, { run: each }, () => output.line(lineOf(each, timeZone)));
     if (runs.length === 0) output.note("No more runs.");
+    const { name } = run.input;
+    const stored = typeof name === "string" ? await run.app.schedules.get(name) : undefined;
+    if (stored && runs.length > 0) for (const note of previewNotes(stored)) output.note(note);
   },
 };
 
@@ -134,6 +141,13 @@ async function list(run: CommandRun): Promise<void> {
   if (stopped.length > 0) run.cli.output.note(stoppedText(stopped), { stopped });
 }
 
+/** What the times of a preview leave out. */
+function previewNotes({ name, paused, declared, jitter }: ScheduleView): string[] {
+  if (declared?.stopped) return [`${name} has stopped, because no running worker declares it.`];
+  if (paused) return [`${name} is paused, so it runs at these times only once it is resumed.`];
+  return jitter > 0 ? [`Jitter delays each run by up to ${durationText(jitter)}.`] : [];
+}
+
 function droppedText(names: readonly string[]): string {
   return removalText("These schedules were removed from the code but are still running", names);
 }
@@ -157,13 +171,13 @@ function resumedText({ name, nextRun, declared }: ScheduleView): string {
 const TITLES = ["NAME", "TASK", "WHEN", "NEXT RUN", "LAST RUN", "STATE", "FIRED"];
 
 function rowOf(schedule: ScheduleView): string[] {
-  const { name, task, paused, declared, nextRun, runs, fired } = schedule;
+  const { name, task, paused, declared, nextRun, runs, fired, jitter } = schedule;
   const last = runs.at(-1);
   const next = declared?.stopped ? "stopped" : timeText(nextRun);
   return [
     name,
     task,
-    whenText(schedule),
+    `${whenText(schedule)}${jitter > 0 ? `, jitter ${durationText(jitter)}` : ""}`,
     paused ? "paused" : (next ?? "-"),
     timeText(last?.tick) ?? "-",
     last?.state ?? "-",

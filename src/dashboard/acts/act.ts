@@ -26,7 +26,7 @@ const SKIPS = ["skipWarnings", "skipCautions"];
 const GROUP_FIELDS = ["dryRun", "cursor", ...SKIPS, "text", "since", "until"];
 const ENQUEUE_FIELDS = Object.keys(operationNamed("tasks.enqueue").options ?? {});
 
-type Receipt = { id?: string; changed?: boolean };
+type Receipt = { id?: string; changed?: boolean; enqueued?: string };
 
 interface ActionRule {
   /** The name of its operation. */
@@ -103,9 +103,11 @@ export async function performAct(requester: Requester, act: Act): Promise<Acted>
   const fields = withoutEmptyFields(act);
   const input = inputFor(operation, fields, target);
   try {
-    const { id, changed } = await runOperation<Receipt>(requester, name, input);
+    const { id, changed, enqueued } = await runOperation<Receipt>(requester, name, input);
     const wasNeedless = (action === "resumeAgent" || action === "dismiss") && !changed;
     if (wasNeedless) return responseFor([]);
+    if (id && enqueued === "joined") return responseFor([id], { done: 0, enqueued });
+    if (id && enqueued === "replaced") return responseFor([id], { enqueued });
     // A new task is named by its id, and a limit with a key as in "emails for tenant-7".
     return responseFor([id ?? [fields[target], fields.key].filter(Boolean).join(" for ")]);
   } catch (error) {

@@ -26,7 +26,7 @@ import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { planRetry } from "../../broker/retry/plan.ts";
 import { isSkipped, type Skips } from "../../broker/retry/refusal.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
-import type { RetryManyReport, TaskState } from "../../index.ts";
+import type { ManyReport, RetryManyReport, TaskState } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOutline } from "../../task/read/outline.ts";
@@ -38,7 +38,7 @@ import { failureTest, groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, type Requester, runOperation } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
 
-type BulkReport = Pick<RetryManyReport, "ids" | "cursor"> &
+type BulkReport = Pick<ManyReport, "ids" | "cursor" | "requested"> &
   Partial<Pick<RetryManyReport, "warned">>;
 type TaskAct = Extract<Act, { readonly action: TaskAction }>;
 type FilterAct = Extract<TaskAct, { readonly filter: unknown }>;
@@ -89,12 +89,14 @@ export async function actOnTasks(
   if (!("tasks" in request)) return actOnFilter(requester, name, request, change);
   const selected = requireTasks(request.tasks);
   const { tasks, ...skipped } = await applySkips(requester, selected, request, change ?? {});
+  let requested = 0;
   const response = await actOnEach(tasks, async ({ id, revision: ifRevision }) => {
     const input = { ...change, ...withoutEmptyFields({ id, ifRevision, reason, force }) };
     const { outcome } = await runOperation<{ outcome?: string }>(requester, name, input);
     if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
+    if (outcome === "requested" || outcome === "already-requested") requested += 1;
   });
-  return { ...response, ...skipped };
+  return { ...response, ...skipped, ...(requested > 0 && { requested }) };
 }
 
 /** Runs the bulk variant of an operation: `tasks.retry` becomes `tasks.retryMany`. */
@@ -131,7 +133,11 @@ async function actOnFilter(
   });
   const report = await runOperation<BulkReport>(requester, `${name}Many`, input);
   const skipped = report.warned && skippedOf(report.warned);
-  return responseFor(report.ids, { cursor: report.cursor, ...skipped });
+  return responseFor(report.ids, {
+    cursor: report.cursor,
+    requested: report.requested,
+    ...skipped,
+  });
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import type { ScheduleAnswer, ScheduleList } from "../../client/contract.ts";
 import { redactedSchedule } from "../../schedule/schedule-view.ts";
+import { hidesScheduleInput } from "../redaction.ts";
 import { NotFound } from "../refusal.ts";
 import { asSent, momentOf, type View } from "./view.ts";
 
@@ -28,9 +29,12 @@ export const SCHEDULE: View = {
     const name = query.get("name") ?? "";
     const found = await app.schedules.get(name, past);
     if (!found) throw new NotFound(`There is no schedule ${name}.`);
-    const runs = found.declared?.stopped ? [] : await app.schedules.preview(name, PREVIEWED_RUNS);
+    const isHalted = found.paused || found.declared?.stopped;
+    const runs = isHalted ? [] : await app.schedules.preview(name, PREVIEWED_RUNS);
     const next = runs.map((date) => date.toISOString());
+    // First, because `redact` may modify the input in place.
+    const inputRedacted = deps.payloads && hidesScheduleInput(deps, found);
     const schedule = asSent(redactedSchedule(found, deps.redact));
-    return { schedule, next, ...momentOf(deps) } satisfies ScheduleAnswer;
+    return { schedule, next, inputRedacted, ...momentOf(deps) } satisfies ScheduleAnswer;
   },
 };

@@ -32,6 +32,8 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
     ...(task.asleep && { asleep: task.asleep, waitsFor: task.waitsFor }),
     ...(task.awake && { awake: task.awake, waitsFor: task.waitsFor }),
     ...(task.stopping && { stopping: task.stopping }),
+    ...(view.cancel && !view.finishedAt && { cancelling: true }),
+    ...(view.cancel?.forced && { abandoned: true }),
     ...(view.paused && { paused: view.paused, waitsFor: task.waitsFor }),
     // A custom `redact` may copy the task through JSON, which has no dates.
     createdAt: view.createdAt.toISOString(),

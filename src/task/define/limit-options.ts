@@ -10,6 +10,7 @@
  *
  * A `starts` limit with a `cost` is a *budget*: it adds up costs instead of counting starts.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
 import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
@@ -25,6 +26,7 @@ import {
 import type { LayoutNeed } from "../records/meta.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { cancelsHolder, type KeyOf, type ResolvedClaim, requireKeyOfCall } from "./claim.ts";
+import { valueFor } from "./input-function.ts";
 
 /** Most limits of one task. */
 export const LIMITS_MAX = 3;
@@ -288,19 +290,6 @@ function keyOf(given: KeyOf<never> | undefined, at: string, input: unknown): str
   if (given !== undefined) requireKeyOfCall(`${at}.key`, given);
   const key = valueFor(given, `${at}.key`, input);
   return key === undefined ? undefined : storedLimitKey(`${at}.key`, key);
-}
-
-/** The value of an option that may be a function of the input. */
-function valueFor(given: unknown, option: string, input: unknown): unknown {
-  if (typeof given !== "function") return given;
-  try {
-    return given(input);
-  } catch (cause) {
-    const why = cause instanceof Error ? cause.message : shown(cause);
-    throw new InvalidOptionsError(`The function ${option} threw, so nothing was written: ${why}`, {
-      cause,
-    });
-  }
 }
 
 /** A limit's key as it is stored. @throws InvalidOptionsError (`INVALID_OPTIONS`) */

@@ -56,6 +56,7 @@ export interface ManyProgress {
   readonly ids: readonly string[];
   readonly done: number;
   readonly skipped: number;
+  readonly requested?: number;
   /** Continues after these tasks; absent after the last ones. */
   readonly cursor: string | undefined;
 }
@@ -66,6 +67,8 @@ export interface ManyReport {
   readonly done: number;
   /** Number of matching tasks that could not be changed, such as running ones in a removal. */
   readonly skipped: number;
+  /** For a cancel: how many of `done` were only asked to stop; absent if none. */
+  readonly requested?: number;
   /** The first 1,000 of the changed tasks. */
   readonly ids: readonly string[];
   /** Continues where the call ended early; absent when all are done. */

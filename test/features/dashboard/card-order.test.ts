@@ -1,7 +1,7 @@
 /** Which findings share a card of the overview, and in which order the cards come. */
 import { expect, test } from "vitest";
 import type { Concern } from "../../../src/client/index.ts";
-import { type Card, cardsOf, sharedList } from "../../../web/cards.ts";
+import { type Card, cardsOf, sharedList, stillOpen } from "../../../web/cards.ts";
 
 function concern(key: string, fields: Partial<Concern> = {}): Concern {
   return { key, level: "error", text: key, advice: undefined, link: undefined, ...fields };
@@ -29,6 +29,15 @@ test("cards: a card keeps its id while findings join and leave, and no two share
   expect([one, two, last].flat().map(({ id }) => id)).toEqual(["a", "a", "a"]);
   const split = cardsOf([undo("b"), undo("a", "locked")], two);
   expect(new Set(split.map(({ id }) => id)).size).toBe(2);
+});
+
+test("cards: an outage keeps its card when it spreads, or moves under its cause", () => {
+  const unserved = (key: string) => concern(key, { code: "no-worker" });
+  const before = cardsOf([unserved("mail"), concern("a", { code: "paused" })]);
+  const after = [unserved("mail, bills"), concern("b", { code: "paused" })];
+  expect(cardsOf(after, before).map(({ id }) => id)).toEqual(["mail", "b"]);
+  const moved = { ...unserved("mail"), causedBy: "b" };
+  expect(before.map((card) => stillOpen(card, [moved]))).toEqual([[moved], []]);
 });
 
 test("cards: the list of a card keeps the filters that its findings share", () => {

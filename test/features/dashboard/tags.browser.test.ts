@@ -17,7 +17,7 @@ test("a tag is typed or clicked, and tabs and actions keep it", async () => {
   const ids = async () => (await page.locator(".tasks .id").allTextContents()).sort();
   const field = page.getByRole("combobox", { name: /Find tasks/ });
   await field.fill("tenant:acme");
-  await field.press("Enter");
+  await page.getByRole("option", { name: "tenant:acme tag" }).click();
   await expect.poll(ids).toEqual(["a1", "a2"]);
   await page.getByRole("link", { name: "<img src=x>" }).click();
   await expect.poll(ids).toEqual(["a2"]);
