@@ -25,7 +25,9 @@ test("schedules: one is created, listed, shown, paused, resumed and removed", as
   expect(list.stdout.split("\n")[0]).toMatch(
     /^NAME +TASK +WHEN +NEXT RUN +LAST RUN +STATE +FIRED$/,
   );
-  expect(list.stdout).toMatch(/\nnightly +disk.scrub +0 3 1 1 \* Europe\/Berlin +20\d\d-01-01T02/);
+  expect(list.stdout).toMatch(
+    /\nnightly +disk.scrub +0 3 1 1 \* Europe\/Berlin, jitter 5m +20\d\d-01-01T02/,
+  );
 
   const paused = await schedules(
     sandbox,
