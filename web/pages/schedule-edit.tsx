@@ -89,7 +89,14 @@ function EditForm({ of: schedule, inputRedacted }: Subject) {
       {inputRedacted && (
         <p class="faint">Parts of the input are hidden from you, so you cannot edit it here.</p>
       )}
-      <FieldForm id="schedule" fields={fields} yes="Save" save={save} revision={revision}>
+      <FieldForm
+        key={chosen}
+        id="schedule"
+        fields={fields}
+        yes="Save"
+        save={save}
+        revision={revision}
+      >
         {() => "New times apply from now. Tasks that it has already created do not change."}
       </FieldForm>
       <p class="faint">
