@@ -27,6 +27,7 @@ const SMOKE = [
   "test/features/commands/command.test.ts",
   "test/features/dashboard/acts.test.ts",
   "test/features/dashboard/page.test.ts",
+  "test/features/dashboard/pinned.test.ts",
   "test/features/dashboard/refusal.test.ts",
   "test/features/dashboard/task-feed.test.ts",
   "test/features/grpc/grpc-task.test.ts",

@@ -1,10 +1,24 @@
 /** Actions on all items that match a filter. The first render does not need them. */
 import type { Act, Acted, SeenTask } from "../src/client/index.ts";
-import { notice, say, send } from "./acting.ts";
+import { messageOf, notice, say, send } from "./acting.ts";
+import { client } from "./state.ts";
 
-/** Asks how many items would be affected, with the first of them, before anything is done. */
-export function tryOut(request: Act): Promise<Acted | undefined> {
-  return send({ ...request, dryRun: true } as Act);
+/** What an action would do, and the request that does no more than that. */
+interface Trial {
+  readonly would: Acted;
+  readonly pinned: Act;
+}
+
+/** Counts the tasks for a question. Those that match only later stay out of its action. */
+export async function tryOut(request: Act): Promise<Trial | undefined> {
+  try {
+    const { revision } = await client.value.get("session");
+    const pinned = { ...request, asOf: revision } as Act;
+    return { would: await client.value.act({ ...pinned, dryRun: true } as Act), pinned };
+  } catch (error) {
+    notice.value = { text: messageOf(error), bad: true };
+    return undefined;
+  }
 }
 
 /**

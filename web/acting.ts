@@ -15,7 +15,8 @@ export const notice = signal<
   | undefined
 >(undefined);
 
-const TWICE_MS = 500;
+/** A repetition within this time after an action is taken for a slip. */
+export const TWICE_MS = 500;
 const underWay = new Set<string>();
 
 /** Executes an action and reports its outcome. A double click counts once. */

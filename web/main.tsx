@@ -1,5 +1,5 @@
 import { effect } from "@preact/signals";
-import { render } from "preact";
+import { Fragment, render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { secondary } from "./pages/loaded.ts";
 import { OverviewPage } from "./pages/overview.tsx";
@@ -21,7 +21,8 @@ function Page() {
     document.getElementById("heading")?.focus({ preventScroll: true });
     if (!cameBack()) scrollTo(0, 0);
   }, [page, name, shown === null]);
-  return shown;
+  // No draft or selection moves on to the page of another subject.
+  return <Fragment key={`${page}/${name}`}>{shown}</Fragment>;
 }
 
 function primaryPage(page: string, name: string) {

@@ -166,8 +166,9 @@ function isRefusal(error: unknown): error is DashboardError {
   return error instanceof DashboardError && (error.status === 401 || error.status === 403);
 }
 
-/** Whether the user has this right. */
+/** Whether the user has this right. In a view of the past, nobody may change anything. */
 export function may(right: Right): boolean {
+  if (past.value !== undefined && right !== "read" && right !== "payloads") return false;
   return session.value?.rights.includes(right) ?? false;
 }
 

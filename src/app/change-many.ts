@@ -29,6 +29,7 @@ import {
   selectionOf,
   type TaskFilter,
 } from "../task/query/filter.ts";
+import { AS_OF } from "../task/query/pin.ts";
 import type { TaskState } from "../task/records/state.ts";
 import type { TaskServices } from "./task-services.ts";
 
@@ -59,7 +60,9 @@ export async function changeMany(
   const { store, writer, clock } = services;
   const filter = requireFilter(uncheckedFilter);
   const selection = selectionOf({ state, ...filter }, clock.now(), fits);
-  const stuck = await carryOutMatching(services, filter, options.signal);
+  const asOf = options[AS_OF] ?? Number.POSITIVE_INFINITY;
+  const requests = await carryOutMatching(services, filter, options.signal);
+  const stuck = requests.filter(({ entry }) => entry.modRevision <= asOf);
   const report = await actOnMany({ store, clock, order: "id", ...selection, ...change }, options);
   // A stuck request counts as a waiting task. It is handled after the last page of tasks.
   const selectsWaiting = selection.states?.some(

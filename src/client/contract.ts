@@ -141,7 +141,10 @@ export interface TaskQuery {
    */
   readonly since?: string | undefined;
   readonly until?: string | undefined;
-  /** For `failed`: the `key` of a group of errors. Its tasks are retried with `retryGroup`. */
+  /**
+   * For `failed`: the `key` of a group of errors. Its tasks are retried with `retryGroup`. For
+   * `scheduled`: that of a group in `retrying`. With a group, `text` is as in {@link ErrorSearch}.
+   */
   readonly group?: string | undefined;
   readonly cursor?: string | undefined;
   /**
@@ -457,6 +460,8 @@ export type Act =
       readonly reason?: string | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
+      /** Only the tasks that already matched at this revision, such as the `revision` of a view. */
+      readonly asOf?: number | undefined;
       readonly change?: TaskEdit | undefined;
     }
   | {
@@ -471,6 +476,8 @@ export type Act =
       readonly skipCautions?: boolean | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
+      /** Only the tasks that had failed at this revision. */
+      readonly asOf?: number | undefined;
     }
   | {
       /** With any other option of `delay`, too. */
@@ -490,6 +497,8 @@ export type Act =
       readonly reason?: string | undefined;
       readonly revision?: number | undefined;
       readonly settings?: Readonly<Record<string, unknown>> | undefined;
+      /** For a purge: only the tasks that already waited at this revision. */
+      readonly asOf?: number | undefined;
     }
   | {
       readonly action: "setLimit" | "pauseLimit" | "resumeLimit";

@@ -8,8 +8,10 @@
 import { groupBy } from "../base/collections/group-by.ts";
 import { commonMessage } from "../base/text/common-message.ts";
 import { sharedMessage } from "../base/text/shared-message.ts";
+import { readRetrying } from "../diagnosis/retries.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { readBounded } from "../store/bounded-reads.ts";
+import { firstCoded } from "../task/failure.ts";
 import { redactedDeadLetter } from "../task/query/dead-letter.ts";
 import type { Redaction } from "./redaction.ts";
 import { isWithin, type RangeMs } from "./time-range.ts";
@@ -19,11 +21,24 @@ export const GROUPS_SHOWN_MAX = 200;
 
 /** A group of similar failures, as far as the user may see them. */
 export interface FailureGroup {
-  /** The task type, the error's code or class, and its message without the variable parts. */
+  /** The task type, the error's codes or class, its status, and its message's constant words. */
   readonly key: string;
   /** The newest one, as shown to the user. */
   readonly last: DeadLetter;
   readonly failures: readonly DeadLetter[];
+}
+
+/** Presents the tasks that will be retried as failures, so that they are grouped the same way. */
+export async function readRetriedFailures(
+  store: Store,
+  now: number,
+): Promise<{ readonly letters: readonly DeadLetter[]; readonly complete: boolean }> {
+  const { tasks, more } = await readRetrying(store, now);
+  const letters = tasks.flatMap(
+    ({ view: { id, name, queue, attempt, error }, at }): DeadLetter[] =>
+      error ? [{ id, name, queue, attempt, error, reason: "error", failedAt: new Date(at) }] : [],
+  );
+  return { letters, complete: !more };
 }
 
 /**
@@ -34,7 +49,7 @@ export function failureTest(search: RangeMs & { text: string }): (failure: DeadL
   const text = search.text.toLowerCase();
   return ({ name, error, failedAt }) =>
     isWithin(search, failedAt) &&
-    `${name} ${error.name} ${error.code ?? ""} ${error.message} ${error.cause?.code ?? ""}`
+    `${name} ${error.name} ${error.code ?? ""} ${withCodes(error.message, error)}`
       .toLowerCase()
       .includes(text);
 }
@@ -61,25 +76,31 @@ function groupOf(last: DeadLetter, failures: readonly DeadLetter[]): FailureGrou
   const key = JSON.stringify([
     name,
     error.code ?? error.name,
-    withCause(commonMessage(error.message), error),
+    withCodes(commonMessage(error.message), error),
   ]);
   return { key, last, failures };
 }
 
-/** The words that all messages of a group share, with the code of their cause. */
+/** The words that all messages of a group share, with their status and the code of their cause. */
 export function groupMessage({ last, failures }: FailureGroup, { mayHideData }: Redaction): string {
   const { error } = last;
   if (!mayHideData) {
     const messages = [last, ...failures].map((failure) => failure.error.message);
-    return withCause(sharedMessage(messages), error);
+    return withCodes(sharedMessage(messages), error);
   }
   // Only `last` was redacted. That the others share its names or numbers may itself be a secret.
   const isAlone = failures.length === 1;
-  return withCause(isAlone ? sharedMessage([error.message]) : commonMessage(error.message), error);
+  return withCodes(isAlone ? sharedMessage([error.message]) : commonMessage(error.message), error);
 }
 
-function withCause(message: string, { cause }: DeadLetter["error"]): string {
-  return cause?.code && !message.includes(cause.code) ? `${message} (${cause.code})` : message;
+/** Adds what was recorded to tell causes apart, unless the message has it already. */
+function withCodes(message: string, { cause, status }: DeadLetter["error"]): string {
+  const code = firstCoded(cause)?.code ?? cause?.code;
+  const missing = [
+    ...(code && !message.includes(code) ? [code] : []),
+    ...(status && !message.split(/\D+/).includes(`${status}`) ? [`status ${status}`] : []),
+  ];
+  return missing.length > 0 ? `${message} (${missing.join(", ")})` : message;
 }
 
 /** Merges groups with the same key. */

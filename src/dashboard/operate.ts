@@ -21,6 +21,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
 import { CLAIM_KINDS } from "../task/keys/claim-keys.ts";
+import { AS_OF } from "../task/query/pin.ts";
 import { requireRight, type Visitor } from "./access.ts";
 import type { Redaction } from "./redaction.ts";
 import { Forbidden, NotFound } from "./refusal.ts";
@@ -33,6 +34,8 @@ export interface Requester extends Redaction {
   readonly app: App;
   readonly visitor: Visitor;
   readonly signal?: AbortSignal;
+  /** A change of many tasks covers only those that matched at this revision. */
+  readonly asOf?: number | undefined;
 }
 
 /** @throws NotFound */
@@ -49,7 +52,7 @@ export async function runOperation<Result>(
   name: string,
   given: unknown,
 ): Promise<Result> {
-  const { app, visitor, signal } = requester;
+  const { app, visitor, signal, asOf } = requester;
   const operation = operationNamed(name);
   requireRight(visitor, operation.right);
   const { redact: redactResult } = operation;
@@ -72,8 +75,9 @@ export async function runOperation<Result>(
   const isBulkChange = "dryRun" in fields && "limit" in fields;
   if (isBulkChange)
     input.limit = requireInteger("limit", input.limit ?? CHANGED_MAX, 1, CHANGED_MAX);
+  const pin = asOf === undefined ? {} : { [AS_OF]: asOf };
   const run = (more: OperationInput = {}) =>
-    operation.run(app, { ...input, ...more } as never, {
+    operation.run(app, { ...input, ...more, ...pin } as never, {
       clock: systemClock,
       ...(signal && { signal }),
       ...(requester.mayHideData && { redact: requester.redact }),

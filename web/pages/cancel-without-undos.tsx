@@ -1,5 +1,5 @@
 import type { TaskAnswer, UndosAnswer } from "../../src/client/index.ts";
-import { notice } from "../acting.ts";
+import { messageOf, notice } from "../acting.ts";
 import { ask } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { confirm, REASON } from "../parts/confirm.tsx";
@@ -17,7 +17,7 @@ export function cancelWithoutUndos(task: Task): Promise<void> {
 async function confirmAndCancel({ id, name, parent }: Task): Promise<void> {
   const own = "It is cancelled at once, with all its steps. None of their undos or hooks start.";
   const above = "Its parent workflow sees a cancelled step, and may run its own undos.";
-  const reason = await confirm({
+  await confirm({
     title: `End ${name} ${shortId(id)} without undos?`,
     text: parent ? `${own} ${above}` : own,
     details: <SkippedUndos id={id} of={await ask("undos", { id })} />,
@@ -25,8 +25,11 @@ async function confirmAndCancel({ id, name, parent }: Task): Promise<void> {
     yes: "End task",
     no: "Don’t end",
     isDangerous: true,
+    save: (reason) => endTask(id, reason).then(() => undefined, messageOf),
   });
-  if (reason === undefined) return;
+}
+
+async function endTask(id: string, reason: string): Promise<void> {
   const input = { id, undo: false, ...(reason && { reason }) };
   const { outcome } = (await client.value.call("tasks.cancel", input)) as { outcome: string };
   notice.value = {

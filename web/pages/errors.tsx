@@ -10,7 +10,7 @@ import { RangePicker, rangeText } from "../parts/range.tsx";
 import { SortBy } from "../parts/sorting.tsx";
 import { Renew, type Standing, useStill } from "../parts/still.tsx";
 import { Ago } from "../parts/time.tsx";
-import { hasRange, linkInRange, may, past, range, route, setQuery } from "../state.ts";
+import { hasRange, linkHere, linkInRange, may, past, range, route, setQuery } from "../state.ts";
 import { Tasks } from "./tasks.tsx";
 
 /** `retrying`: its tasks have not ended. */
@@ -20,6 +20,11 @@ const ORDERS = [
   ["newest", "Newest"],
   ["size", "Size"],
 ] as const;
+
+/** An error can have two groups: of tasks that have failed, and of those that will be retried. */
+function placeOf({ key, retrying }: Shown): string {
+  return retrying ? `retrying ${key}` : key;
+}
 
 /** Failures, grouped by similarity. */
 export function ErrorsPage() {
@@ -32,7 +37,6 @@ export function ErrorsPage() {
   const groups: Shown[] = [
     ...(retrying?.groups ?? []).map((each) => ({
       ...each,
-      key: `retrying ${each.key}`,
       retrying: { atLeast },
     })),
     ...failed,
@@ -40,7 +44,7 @@ export function ErrorsPage() {
   if (sort === "size") groups.sort((a, b) => b.count - a.count);
   const subject = JSON.stringify([text, sort, range.value, past.value]);
   const when = rangeText(range.value);
-  const { standing, added, renew } = useStill(subject, groups, ({ key }) => key);
+  const { standing, added, renew } = useStill(subject, groups, placeOf);
   return (
     <>
       <Heading aside={<RangePicker />}>Errors</Heading>
@@ -76,7 +80,7 @@ export function ErrorsPage() {
             )}
             <ul class="errors">
               {standing.map((each) => (
-                <Group key={each.item.key} of={each} text={text} />
+                <Group key={placeOf(each.item)} of={each} text={text} isPartial={!complete} />
               ))}
             </ul>
           </>
@@ -88,17 +92,29 @@ export function ErrorsPage() {
 
 /** One group of failures: how they are spread over time, and its tasks. */
 export function ErrorPage({ group }: { readonly group: string }) {
-  const errors = useAnswer("errors", range.value);
-  const groups = errors.answer?.groups.filter(({ key }) => key === group) ?? [];
-  const subject = JSON.stringify([group, range.value, past.value]);
+  const { query } = route.value;
+  const [text, isRetrying] = [query.get("text") ?? "", query.get("tab") === "scheduled"];
+  const errors = useAnswer("errors", { text, ...range.value });
+  const list = isRetrying ? errors.answer?.retrying : errors.answer;
+  const groups = list?.groups.filter(({ key }) => key === group) ?? [];
+  const subject = JSON.stringify([group, text, isRetrying, range.value, past.value]);
   const { standing } = useStill(subject, groups, ({ key }) => key);
   const [{ item: found, isGone } = { item: undefined, isGone: true }] = standing;
+  const action = isRetrying ? (
+    <WillBeRetried />
+  ) : (
+    found && <RetryGroup of={found} text={text} isGone={isGone} isPartial={!list?.complete} />
+  );
   return (
     <>
-      <Heading aside={found && <RetryGroup of={found} isGone={isGone} />}>
-        {found?.error ?? "Error"}
-      </Heading>
+      <Heading aside={action}>{found?.error ?? "Error"}</Heading>
       <RangePicker />
+      {text && (
+        <p class="faint">
+          Only failures that match “{text}”.{" "}
+          <a href={linkHere({ text: undefined, cursor: undefined })}>Show the whole group</a>
+        </p>
+      )}
       <Answer of={errors}>
         {() =>
           found ? (
@@ -110,13 +126,19 @@ export function ErrorPage({ group }: { readonly group: string }) {
               <Trend of={found} />
             </div>
           ) : (
-            <p class="note">No failed task is in this group{rangeText(range.value)}.</p>
+            <p class="note">
+              No {isRetrying ? "task" : "failed task"} is in this group{rangeText(range.value)}.
+            </p>
           )
         }
       </Answer>
       <Tasks group={group} />
     </>
   );
+}
+
+function WillBeRetried() {
+  return <span class="state scheduled">will be retried</span>;
 }
 
 function Where({ of: { name, queues, first, last } }: { readonly of: ErrorGroup }) {
@@ -140,14 +162,17 @@ function Trend({ of: { count, times } }: { readonly of: ErrorGroup }) {
 }
 
 function RetryGroup({
-  of: { key, name, error, message, count, first, last },
+  of: { key, name, error, message, first, last },
   text: search,
-  isGone = false,
+  isGone,
+  isPartial,
 }: {
   readonly of: ErrorGroup;
   /** The search that has found the group. */
-  readonly text?: string;
-  readonly isGone?: boolean;
+  readonly text: string;
+  readonly isGone: boolean;
+  /** Not all failed tasks were read, so the group may have more. */
+  readonly isPartial: boolean;
 }) {
   if (!may("retry") || past.value !== undefined) return null;
   const retry = async () => {
@@ -157,17 +182,18 @@ function RetryGroup({
     // The times of the failures that were counted, which do not move while the dialog is open.
     const counted = { text: search, ...(hasRange.value && { since: first, until: last }) };
     const request = { action: "retryGroup", group: key, ...counted, ...SAFE_ONLY } as const;
-    const would = await tryOut(request);
-    if (!would) return;
+    const trial = await tryOut(request);
+    if (!trial) return;
+    const { would, pinned } = trial;
     if (would.done === 0 && would.warned?.length) {
       notice.value = { text: `0 retried.${skippedText(would)}`, bad: true };
       return askAboutCautioned(would);
     }
-    const safe = Math.max(would.done, count - (would.warned?.length ?? 0));
-    const title = `Retry ${safe.toLocaleString("en")} failed ${safe === 1 ? "task" : "tasks"}?`;
+    const count = `${would.done.toLocaleString("en")}${isPartial ? " or more" : ""}`;
+    const title = `Retry ${count} failed ${count === "1" ? "task" : "tasks"}?`;
     const details = skippedText(would) && <p>{skippedText(would)}</p>;
     if ((await confirm({ title, text, details, yes: "Retry all" })) === undefined) return;
-    await askAboutCautioned(await actOnAll(request, "retried"));
+    await askAboutCautioned(await actOnAll(pinned, "retried"));
   };
   return (
     <button type="button" disabled={isGone} onClick={retry}>
@@ -179,14 +205,14 @@ function RetryGroup({
 function Group({
   of: { item: group, isGone },
   text,
+  isPartial,
 }: {
   readonly of: Standing<Shown>;
   readonly text: string;
+  readonly isPartial: boolean;
 }) {
-  const { key, name, error, message, count, retrying } = group;
-  const tasks = retrying
-    ? linkInRange("tasks", undefined, { tab: "scheduled", name })
-    : linkInRange("error", key);
+  const { key, error, message, count, retrying } = group;
+  const tasks = linkInRange("error", key, { text, tab: retrying && "scheduled" });
   return (
     <li class={isGone ? "gone" : ""} data-routine={group.routine}>
       <div>
@@ -203,9 +229,9 @@ function Group({
         {isGone ? "–" : `${count.toLocaleString("en")}${retrying?.atLeast ? "+" : ""}`}
       </span>
       {retrying ? (
-        <span class="state scheduled">will be retried</span>
+        <WillBeRetried />
       ) : (
-        <RetryGroup of={group} text={text} isGone={isGone} />
+        <RetryGroup of={group} text={text} isGone={isGone} isPartial={isPartial} />
       )}
     </li>
   );

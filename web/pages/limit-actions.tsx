@@ -2,7 +2,6 @@ import { useState } from "preact/hooks";
 import { durationText } from "../../src/base/time/duration.ts";
 import { rateText } from "../../src/base/time/rate.ts";
 import type { LimitAnswer } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
 import { actOrSay } from "../acting-in-forms.ts";
 import { confirmWith, REASON } from "../parts/confirm.tsx";
 import { COUNT, DURATION } from "../parts/field-types.ts";
@@ -30,8 +29,8 @@ export function LimitActions(subject: Subject) {
   const key = row?.key;
   const what = key === undefined ? limit : `${limit} for ${key}`;
   const paused = row ? row.paused : of.paused.find((each) => each.key === undefined);
-  const pause = async () => {
-    const given = await confirmWith({
+  const pause = () =>
+    confirmWith({
       title: `Pause ${what}?`,
       text: "Tasks with this limit will not start while it is paused. Running tasks continue.",
       yes: "Pause",
@@ -39,12 +38,12 @@ export function LimitActions(subject: Subject) {
         { name: "for", label: "For how long", type: DURATION, empty: "until it is resumed" },
         REASON,
       ],
+      save: (given) => {
+        const { for: ms, reason } = given as { readonly for?: number; readonly reason?: string };
+        const time = ms === undefined ? undefined : durationText(ms);
+        return actOrSay({ action: "pauseLimit", limit, key, for: time, reason }, "is paused");
+      },
     });
-    if (!given) return;
-    const { for: ms, reason } = given as { readonly for?: number; readonly reason?: string };
-    const time = ms === undefined ? undefined : durationText(ms);
-    act({ action: "pauseLimit", limit, key, for: time, reason }, "is paused");
-  };
   const toggle = paused ? "Resume" : "Pause";
   const look = row ? "quiet" : "";
   return (

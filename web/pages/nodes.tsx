@@ -1,6 +1,6 @@
 import { useRef } from "preact/hooks";
 import type { NodeGroup, NodeList, NodeRow, NodeStatus } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
+import { actOrSay } from "../acting-in-forms.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Bar, Command, Heading } from "../parts/basics.tsx";
 import { confirmWith, REASON } from "../parts/confirm.tsx";
@@ -266,9 +266,14 @@ export async function confirmDrain(
     ? `The node accepts calls again, and its waiting tasks start.${caution}`
     : "The node finishes its calls, and accepts no new ones until you resume it.";
   const fields = isDrained ? [] : [REASON];
-  const given = await confirmWith({ title: `${yes} ${agent}`, text, yes, fields });
-  if (!given) return;
-  const reason = given.reason ? String(given.reason) : undefined;
-  if (isDrained) act({ action: "resumeAgent", agent }, "resumed");
-  else act({ action: "drainAgent", agent, reason }, "drained");
+  await confirmWith({
+    ...{ title: `${yes} ${agent}`, text, yes, fields },
+    save: ({ reason }) =>
+      isDrained
+        ? actOrSay({ action: "resumeAgent", agent }, "resumed")
+        : actOrSay(
+            { action: "drainAgent", agent, reason: reason as string | undefined },
+            "drained",
+          ),
+  });
 }

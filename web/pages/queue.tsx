@@ -1,7 +1,8 @@
 /** The page of one queue. */
 import type { QueueList, StatSeries } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
-import { useAnswer } from "../answers.ts";
+import { act, messageOf, notice } from "../acting.ts";
+import { actOrSay } from "../acting-in-forms.ts";
+import { ask, useAnswer } from "../answers.ts";
 import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
 import { Help, ReasonText } from "../parts/help.tsx";
@@ -106,24 +107,36 @@ function QueueFacts({
   );
 }
 
+/** Asks with a count, and removes only the tasks that waited when it was taken. */
+async function purge(queue: string): Promise<void> {
+  const { rows, revision: asOf } = await ask("queues", {});
+  const waiting = rows.find((row) => row.queue === queue)?.waiting ?? 0;
+  const noun = waiting === 1 ? "task" : "tasks";
+  const title = `Remove ${waiting.toLocaleString("en")} waiting ${noun}?`;
+  const text =
+    "They are permanently removed and will not run. Workflows in progress, their steps, and " +
+    "tasks that arrive meanwhile stay.";
+  const sure = await confirm({ title, text, yes: "Remove them", typed: queue });
+  if (sure !== undefined) await act({ action: "purge", queue, asOf }, "purged");
+}
+
 function QueueActions({ of }: { readonly of: Queue }) {
   const { queue, paused, revision, waiting } = of;
   if (past.value !== undefined) return null;
-  const pause = async () => {
-    const reason = await confirm({
+  const pause = () =>
+    confirm({
       title: `Pause ${queue}?`,
       text: "No new tasks will start. Running tasks continue, and this page shows when they are done.",
       yes: "Pause",
       field: REASON,
+      revision,
+      save: (reason, seen) =>
+        actOrSay({ action: "pause", queue, reason, revision: seen }, "is paused"),
     });
-    if (reason !== undefined) act({ action: "pause", queue, reason, revision }, "is paused");
-  };
-  const purge = async () => {
-    const title = `Remove ${waiting.toLocaleString("en")} waiting tasks?`;
-    const text = "They are permanently removed and will not run.";
-    const sure = await confirm({ title, text, yes: "Remove them", typed: queue });
-    if (sure !== undefined) act({ action: "purge", queue }, "purged");
-  };
+  const run = () =>
+    purge(queue).catch((error) => {
+      notice.value = { text: messageOf(error), bad: true };
+    });
   return (
     <div class="actions">
       {may("pause") && (
@@ -134,7 +147,7 @@ function QueueActions({ of }: { readonly of: Queue }) {
         />
       )}
       {may("purge") && (
-        <Menu items={waiting > 0 ? [{ label: "Purge", run: purge, isDangerous: true }] : []} />
+        <Menu items={waiting > 0 ? [{ label: "Purge", run, isDangerous: true }] : []} />
       )}
     </div>
   );

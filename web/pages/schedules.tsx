@@ -1,5 +1,6 @@
 import type { ScheduleList } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
+import { actOrSay } from "../acting-in-forms.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, CommandTemplate, Heading, State, Table } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
@@ -190,9 +191,9 @@ function ScheduleActions({
   const pause = async () => {
     const text = "It creates no more tasks until it is resumed.";
     const asked = { title: `Pause ${schedule}?`, text, yes: "Pause", field: REASON };
-    const reason = await confirm(asked);
-    if (reason !== undefined)
-      act({ action: "pauseSchedule", schedule, reason, revision }, "paused");
+    const save = (reason: string, seen: number | undefined) =>
+      actOrSay({ action: "pauseSchedule", schedule, reason, revision: seen }, "paused");
+    await confirm({ ...asked, revision, save });
   };
   return (
     <div class="actions">

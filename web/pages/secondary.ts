@@ -2,7 +2,9 @@
 export { BulkMore } from "../parts/bulk-more.tsx";
 export { askAboutCautioned } from "../parts/cautioned.tsx";
 export { Log } from "../parts/log.tsx";
+export { raiseLimit } from "../parts/raise-limit.ts";
 export { fixedRange, RangePicker } from "../parts/range.tsx";
+export { retryTask } from "../parts/retry-plan.tsx";
 export { Shortcuts } from "../parts/shortcuts.tsx";
 export { Work } from "../parts/work.tsx";
 export { Workflow } from "../parts/workflow.tsx";

@@ -13,7 +13,7 @@ import { retryTask } from "../parts/retry-plan.tsx";
 import { may } from "../state.ts";
 import { acceptCode, mayAcceptCode } from "./accept-code.tsx";
 import { cancelWithoutUndos } from "./cancel-without-undos.tsx";
-import { formsOf, MENU_ID, openForm } from "./task-forms.tsx";
+import { formsOf, isBeingChanged, MENU_ID, openForm } from "./task-forms.tsx";
 
 type Task = TaskAnswer["task"];
 
@@ -30,17 +30,20 @@ const RIGHTS = ["retry", "edit", "cancel", "remove"] as const;
 export function TaskActions({ of: answer }: { readonly of: TaskAnswer }) {
   const { task, hasSteps = false } = answer;
   if (!RIGHTS.some((right) => may(right))) return null;
-  const actions = [
-    ...retryActions(answer),
-    ...runActions(answer),
-    ...formActions(answer),
-    ...lastResorts(answer),
-  ];
+  const starts = [...retryActions(answer), ...runActions(answer)];
+  const actions = [...starts, ...formActions(answer), ...lastResorts(answer)];
+  const blocked = isBeingChanged(answer) ? starts : [];
   const first = actions.find(({ fits, isDangerous }) => fits && !isDangerous);
   return (
     <div class="actions">
       {first && (
-        <button type="button" class={first.isAdvised ? "strong" : ""} onClick={first.run}>
+        <button
+          type="button"
+          class={first.isAdvised ? "strong" : ""}
+          disabled={blocked.includes(first)}
+          title={blocked.includes(first) ? "Send the form below, or close it." : undefined}
+          onClick={first.run}
+        >
           {first.label}
         </button>
       )}
@@ -53,7 +56,10 @@ export function TaskActions({ of: answer }: { readonly of: TaskAnswer }) {
           Cancel
         </button>
       )}
-      <Menu id={MENU_ID} items={actions.filter((each) => each !== first)} />
+      <Menu
+        id={MENU_ID}
+        items={actions.filter((each) => each !== first && !blocked.includes(each))}
+      />
     </div>
   );
 }

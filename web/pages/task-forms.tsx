@@ -26,6 +26,11 @@ export function openForm(name: Form["name"]): void {
   opened.value = name;
 }
 
+/** Whether an open form says how the task is to run, which a plain retry or start would ignore. */
+export function isBeingChanged(answer: TaskAnswer): boolean {
+  return formsOf(answer).some(({ name }) => name === opened.value && name !== "signal");
+}
+
 function close(): void {
   opened.value = undefined;
   document.getElementById(MENU_ID)?.focus();
@@ -72,13 +77,13 @@ export function TaskForm({
     },
     [],
   );
-  // The question before a retry links to this form.
-  const isLinked = route.value.query.get("form") === "resolve";
+  // The question before a retry links to a form, and so does the signal form of a parent.
+  const linked = route.value.query.get("form");
   useEffect(() => {
-    if (!isLinked) return;
-    openForm("resolve");
+    if (linked !== "resolve" && linked !== "signal") return;
+    openForm(linked);
     setQuery({ form: undefined });
-  }, [isLinked]);
+  }, [linked]);
   // Only opening moves the focus. A form may also come back because the task's state has changed.
   const box = useRef<HTMLElement>(null);
   useEffect(() => box.current?.focus(), [opened.value]);

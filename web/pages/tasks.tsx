@@ -68,7 +68,9 @@ export function Tasks({
 }) {
   const { query } = route.value;
   const text = (name: string) => query.get(name) ?? undefined;
-  const shownTab = (group ? "failed" : (text("tab") ?? (queue ? "waiting" : "recent"))) as ShownTab;
+  const chosenTab = (text("tab") ?? (queue ? "waiting" : "recent")) as ShownTab;
+  // The tasks of a group have failed, or will be retried.
+  const shownTab = group && chosenTab !== "scheduled" ? "failed" : chosenTab;
   const tab = shownTab === "succeeded" ? "recent" : shownTab;
   const tag = text("tag");
   const chosen = chosenFilter(tab, { queue, name, group });
@@ -203,13 +205,8 @@ function chosenFilter(
     agent: text("agent"),
     ...(tag !== undefined && { tag }),
     roots: text("roots") === "true" || undefined,
-    ...(tab === "failed" && { error: text("error") }),
-    ...(SEARCHED.includes(tab) && {
-      state: text("state") as TaskRow["state"] | undefined,
-      prefix: text("prefix"),
-      error: text("error"),
-      text: text("text"),
-    }),
+    ...{ prefix: text("prefix"), error: text("error"), text: text("text") },
+    ...(SEARCHED.includes(tab) && { state: text("state") as TaskRow["state"] | undefined }),
   };
 }
 
@@ -240,7 +237,8 @@ function Tabs({
         <a
           key={each}
           href={linkHere({
-            ...(each === "succeeded" ? { state: undefined } : !SEARCHED.includes(each) && SEARCHES),
+            // The search stays, or an action on all that match would take more than was found.
+            ...((each === "succeeded" || !SEARCHED.includes(each)) && { state: undefined }),
             ...{ tab: each, cursor: undefined, open: undefined },
           })}
           aria-current={each === tab ? "page" : undefined}

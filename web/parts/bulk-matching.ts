@@ -1,11 +1,11 @@
 /** An action on all tasks that match a filter, after a question that says how many they are. */
 
 import { printable } from "../../src/base/text/printable.ts";
-import type { Act, TaskQuery } from "../../src/client/index.ts";
+import type { TaskQuery } from "../../src/client/index.ts";
 import { notice, skippedText } from "../acting.ts";
 import { actOnAll, tryOut } from "../acting-on-many.ts";
 import { shortId } from "../ids.ts";
-import { type Deed, wordsFor } from "./bulk.tsx";
+import { type Deed, UNDOS_RUN, wordsFor } from "./bulk.tsx";
 import { askAboutCautioned } from "./cautioned.tsx";
 import { confirm } from "./confirm.tsx";
 import { SEARCHED } from "./filters.tsx";
@@ -18,9 +18,9 @@ export async function actOnMatching(
   isDangerous = false,
 ): Promise<void> {
   const { action, label, done } = request;
-  const asked: Act = { action, filter, ...request.options };
-  const would = await tryOut(asked);
-  if (!would) return;
+  const trial = await tryOut({ action, filter, ...request.options });
+  if (!trial) return;
+  const { would, pinned } = trial;
   if (would.done === 0) {
     notice.value = {
       text: `This action applies to none of the matching tasks.${skippedText(would)}`,
@@ -35,12 +35,13 @@ export async function actOnMatching(
   const when = rangeText(filter) && ` that ${verb}${rangeText(filter)}`;
   const isAnyState = action === "remove" && !filter.state && SEARCHED.includes(filter.tab ?? "all");
   const states = isAnyState ? " This includes pending and scheduled tasks." : "";
-  const text = `All matching tasks${whose}${when}, such as ${some}.${states}${skippedText(would)}`;
+  const undos = action === "cancel" ? ` ${UNDOS_RUN}` : "";
+  const text = `All matching tasks${whose}${when}, such as ${some}.${states}${undos}${skippedText(would)}`;
   const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
   const words = {
     ...wordsFor(request),
     yes: action === "cancel" ? "Cancel tasks" : `${label} all`,
   };
   if ((await confirm({ title, text, ...words, typed, isDangerous })) === undefined) return;
-  await askAboutCautioned(await actOnAll(asked, done));
+  await askAboutCautioned(await actOnAll(pinned, done));
 }

@@ -7,7 +7,6 @@ import { may } from "../state.ts";
 import { confirm } from "./confirm.tsx";
 import { SEARCHED } from "./filters.tsx";
 import { repeatText } from "./repeat.ts";
-import { retryTask } from "./retry-plan.tsx";
 
 /** An action that a list offers. */
 export interface Deed {
@@ -51,16 +50,23 @@ export function wordsFor({ action, label }: Deed): { readonly yes: string; reado
   return action === "cancel" ? { yes: "Cancel tasks", no: "Don’t cancel" } : { yes: label };
 }
 
+/** What a cancel does beyond the tasks that it names. */
+export const UNDOS_RUN = "The steps of a workflow are stopped, and their undos run.";
+
 /** Acts on these tasks, after a question if that may do harm. */
 export async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
   const { action, label, done } = request;
-  if (action === "retry" && picked.length === 1) return retryTask(picked[0] as TaskRow);
+  if (action === "retry" && picked.length === 1) {
+    const { retryTask } = await import("../pages/secondary.ts");
+    return retryTask(picked[0] as TaskRow);
+  }
   const tasks = picked.map(({ id, revision }) => ({ id, revision }));
   const repeats = action === "retry" ? repeatText(picked.map(({ state }) => state)) : "";
-  const risky = picked.length > 1 || action === "remove" || repeats !== "";
+  const risky = picked.length > 1 || action !== "run";
   const [{ id = "" } = {}] = picked;
   const title = `${label} ${picked.length === 1 ? shortId(id) : `${picked.length} tasks`}?`;
-  const text = `${repeats} Tasks that have changed since you saw them are skipped.`.trim();
+  const harm = action === "cancel" ? UNDOS_RUN : repeats;
+  const text = `${harm} Tasks that have changed since you saw them are skipped.`.trim();
   const sure = !risky || (await confirm({ title, text, ...wordsFor(request) })) !== undefined;
   if (!sure) return;
   const acted = await act({ action, tasks, ...request.options }, done);

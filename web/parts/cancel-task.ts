@@ -1,5 +1,5 @@
 import type { TaskRow } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
+import { actOrSay } from "../acting-in-forms.ts";
 import { shortId } from "../ids.ts";
 import { confirm, REASON } from "./confirm.tsx";
 
@@ -9,15 +9,14 @@ export async function cancelTask(
   hasSteps: boolean,
 ): Promise<void> {
   const own = state === "running" ? "Its handler is asked to stop." : "It will not run.";
-  const reason = await confirm({
+  const done = state === "running" ? "asked to stop" : "cancelled";
+  await confirm({
     title: `Cancel ${name} ${shortId(id)}?`,
     text: hasSteps ? `${own} All its steps are stopped, and their undos run.` : own,
     field: REASON,
     yes: "Cancel task",
     no: "Don’t cancel",
+    // A running task changes all the time, so the cancel does not depend on its revision.
+    save: (reason) => actOrSay({ action: "cancel", tasks: [{ id }], reason }, done),
   });
-  if (reason === undefined) return;
-  // A running task changes all the time, so the cancel does not depend on its revision.
-  const done = state === "running" ? "asked to stop" : "cancelled";
-  await act({ action: "cancel", tasks: [{ id }], reason }, done);
 }

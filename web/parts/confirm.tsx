@@ -2,9 +2,13 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { route } from "../state.ts";
+import { notice } from "../acting.ts";
+import { past, route } from "../state.ts";
 import { TEXT } from "./field-types.ts";
 import { type Field, FieldForm, type Values } from "./fields.tsx";
+
+/** Resolves to the reason for a refusal. After one, the user may insist, without `revision`. */
+type Save<Given> = (given: Given, revision: number | undefined) => Promise<string | undefined>;
 
 interface Question {
   readonly title: string;
@@ -20,10 +24,17 @@ interface Question {
   /** The word for leaving things as they are. Default "Cancel". */
   readonly no?: string | undefined;
   readonly fields: readonly Field[];
+  /** The revision of the subject, as the user has seen it. */
+  readonly revision?: number | undefined;
+  /** Acts while the dialog is open, so that a refusal keeps what was typed. */
+  readonly save?: Save<Values> | undefined;
   readonly answer: (values: Values | undefined) => void;
 }
 
 const question = signal<Question | undefined>(undefined);
+
+/** Counts the questions, so that none inherits the form of another. */
+let questions = 0;
 
 /** The caution that the next question shows. */
 let nextCaution: string | undefined;
@@ -60,6 +71,8 @@ export const REASON: Field = {
 export function confirmWith(asked: Omit<Question, "answer">): Promise<Values | undefined> {
   return new Promise((resolve) => {
     const isShown = asked.shownCautions?.some((text) => nextCaution?.startsWith(text));
+    cancelQuestion();
+    questions += 1;
     question.value = { caution: isShown ? undefined : nextCaution, ...asked, answer: resolve };
     nextCaution = undefined;
   });
@@ -69,15 +82,22 @@ export function confirmWith(asked: Omit<Question, "answer">): Promise<Values | u
 export async function confirm({
   field,
   typed,
+  save,
   ...asked
-}: Omit<Question, "answer" | "fields"> & {
+}: Omit<Question, "answer" | "fields" | "save"> & {
   readonly field?: Field;
+  readonly save?: Save<string>;
   /** A text that the user has to type first. */
   readonly typed?: string | undefined;
 }): Promise<string | undefined> {
   const only = typed === undefined ? field : typedField(typed);
-  const values = await confirmWith({ ...asked, fields: only ? [only] : [] });
-  return values && String(values[only?.name ?? ""] ?? "");
+  const textOf = (values: Values) => String(values[only?.name ?? ""] ?? "");
+  const values = await confirmWith({
+    ...asked,
+    fields: only ? [only] : [],
+    save: save && ((given, revision) => save(textOf(given), revision)),
+  });
+  return values && textOf(values);
 }
 
 function typedField(wanted: string): Field {
@@ -96,20 +116,29 @@ export function cancelQuestion(): void {
 
 /** The dialog. */
 export function Confirm() {
-  const dialog = useRef<HTMLDialogElement>(null);
   const asked = question.value;
-  useEffect(() => {
-    if (asked) dialog.current?.showModal();
-  }, [asked]);
   // The question concerns only the page on which it was asked.
   const { page, name, query } = route.value;
-  useEffect(() => cancelQuestion, [page, name, query.get("open")]);
-  if (!asked) return null;
-  const end = async (values?: Values) => {
+  useEffect(() => cancelQuestion, [page, name, query.get("open"), past.value]);
+  return asked ? <Dialog key={questions} asked={asked} /> : null;
+}
+
+function Dialog({ asked }: { readonly asked: Question }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const revision = useRef(asked.revision);
+  useEffect(() => dialog.current?.showModal(), []);
+  const end = (values?: Values) => {
     dialog.current?.close();
-    question.value = undefined;
+    if (question.peek() === asked) question.value = undefined;
     asked.answer(values);
-    return undefined;
+  };
+  const save = async (values: Values) => {
+    const refusal = await asked.save?.(values, revision.current);
+    revision.current = undefined;
+    if (refusal === undefined) end(values);
+    // The user has closed the dialog meanwhile.
+    else if (question.peek() !== asked) notice.value = { text: refusal, bad: true };
+    return refusal;
   };
   const { title, text, details, fields, yes, no, isDangerous } = asked;
   return (
@@ -118,7 +147,7 @@ export function Confirm() {
       <p>{text}</p>
       <Caution text={asked.caution} />
       {details}
-      <FieldForm {...{ fields, yes, no, isDangerous }} save={end} cancel={() => end()} />
+      <FieldForm {...{ fields, yes, no, isDangerous, save }} cancel={() => end()} />
     </dialog>
   );
 }

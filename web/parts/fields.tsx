@@ -1,11 +1,12 @@
 /**
  * The form behind every action that takes input. Below each field it shows what it has understood,
  * or what is wrong. Nothing is sent until every field is understood, and what the user has typed
- * stays until it is saved.
+ * stays until it is saved. Once the user types, no field changes by itself.
  */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
+import { TWICE_MS } from "../acting.ts";
 import { type FieldType, JSON_VALUE } from "./field-types.ts";
 
 const ROWS_MAX = 16;
@@ -89,7 +90,7 @@ interface FormProps {
   /** Resolves to the reason for a refusal, which is shown at the field that it names. */
   readonly save: (values: Values, draft: Draft) => Promise<string | undefined>;
   /** The revision of what is being edited. */
-  readonly revision?: number;
+  readonly revision?: number | undefined;
   /** The prefix of the ids of its fields, where two forms have fields of the same name. */
   readonly id?: string;
   /** Whether submitting may do harm, so that its button must not invite a click. */
@@ -102,29 +103,35 @@ interface FormProps {
 
 /** A form. */
 export function FieldForm(props: FormProps) {
-  const { fields, yes, save, revision, id = "field", no, cancel, children } = props;
+  const { yes, save, id = "field", no, cancel, children } = props;
+  /** What the form was given when the user began to type. */
+  const begun = useSignal<FormProps | undefined>(undefined);
+  const { fields, revision } = begun.value ?? props;
   const typed = useSignal<Readonly<Record<string, string>>>({});
   const refusal = useSignal<string | undefined>(undefined);
   const isChecked = useSignal(false);
   const isSaving = useRef(false);
-  const begunAt = useRef<number | undefined>(undefined);
+  const savedAt = useRef<number | undefined>(undefined);
   const contents = fields.map((field) => contentOf(field, typed.value[field.name]));
   const said = refusal.value;
   const refused = said === undefined ? undefined : fieldIn(said, fields);
   const submit = async (event: Event) => {
     event.preventDefault();
+    // A second submit would send the emptied form.
+    if (isSaving.current || performance.now() - (savedAt.current ?? -TWICE_MS) < TWICE_MS) return;
     const wrong = contents.find(({ mistake }) => mistake !== undefined);
     isChecked.value = wrong !== undefined;
     if (wrong) document.getElementById(`${id}-${wrong.field.name}`)?.focus();
-    if (wrong || isSaving.current) return;
+    if (wrong) return;
     const changed = valuesOf(contents.filter(({ isChanged }) => isChanged));
-    const draft = { changed, revision: begunAt.current ?? revision };
     isSaving.current = true;
-    refusal.value = await save(valuesOf(contents), draft);
+    refusal.value = await save(valuesOf(contents), { changed, revision });
     isSaving.current = false;
     // Whoever was told of a conflict may save again.
-    begunAt.current = undefined;
-    if (refusal.value === undefined) typed.value = {};
+    begun.value = undefined;
+    if (refusal.value !== undefined) return;
+    typed.value = {};
+    savedAt.current = performance.now();
   };
   return (
     <form class="fields" onSubmit={submit} noValidate>
@@ -135,7 +142,8 @@ export function FieldForm(props: FormProps) {
           of={content}
           wrong={content.field === refused ? said : isChecked.value ? content.mistake : undefined}
           type={(text) => {
-            begunAt.current ??= revision;
+            begun.value ??= props;
+            savedAt.current = undefined;
             if (content.field === refused) refusal.value = undefined;
             typed.value = { ...typed.value, [content.field.name]: text };
           }}
@@ -153,12 +161,17 @@ export function FieldForm(props: FormProps) {
             {no ?? "Cancel"}
           </button>
         )}
-        <button type="submit" class={props.isDangerous ? "danger" : "strong"}>
+        <button type="submit" class={props.isDangerous ? "danger" : "strong"} onClick={firstClick}>
           {yes}
         </button>
       </footer>
     </form>
   );
+}
+
+/** The second half of a double click submits nothing, not even a dialog that has just opened. */
+function firstClick(event: MouseEvent): void {
+  if (event.detail > 1) event.preventDefault();
 }
 
 function understoodText({ field, text, value, mistake }: Content): string {

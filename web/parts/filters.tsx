@@ -7,7 +7,7 @@ import { linkTo, may, route, setQuery } from "../state.ts";
 import type { StillTasks } from "./still.tsx";
 import { Ago } from "./time.tsx";
 
-/** Lists with further filters. */
+/** Lists of tasks in any state. */
 export const SEARCHED: readonly TaskTab[] = ["recent", "all"];
 
 /** The fields above a list of tasks. The rare ones are folded away until one of them is set. */
@@ -28,8 +28,8 @@ export function Filters({
     ["tag", "Tag"],
     ...(query.has("node") || (knowsNodes.value && may("payloads")) ? [["node", "Node"]] : []),
     ...(query.has("agent") ? [["agent", "Agent"]] : []),
-    ...(searches ? [["prefix", "Id starts with"]] : []),
-    ...(searches || tab === "failed" ? [["error", "Error"]] : []),
+    ["prefix", "Id starts with"],
+    ["error", "Error"],
   ] as [string, string][];
   useEffect(readNames, []);
   const [isOpen, setOpen] = useState(false);
@@ -44,7 +44,7 @@ export function Filters({
     <form class="filters" onSubmit={(event) => event.preventDefault()}>
       {withQueue && <Field name="queue" label="Queue" />}
       {withName && <Field name="name" label="Task" />}
-      {searches && <Field name="text" label="Contains" />}
+      <Field name="text" label="Contains" />
       <button type="button" class="fold" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
         {["More filters", ...(isOpen ? [] : active)].join(" · ")}
       </button>

@@ -1,12 +1,10 @@
 /** What keeps tasks from starting, and the button that helps. */
 import type { TaskAnswer } from "../../src/client/index.ts";
-import { act } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { withoutFlags } from "../page-wording.ts";
+import { secondary } from "../pages/loaded.ts";
 import { linkTo, may, past } from "../state.ts";
 import { Command, CommandTemplate } from "./basics.tsx";
-import { confirmWith } from "./confirm.tsx";
-import { COUNT, type FieldType, RATE } from "./field-types.ts";
 import { confirmResume, resume } from "./resume.ts";
 
 type Reason = TaskAnswer["why"]["reasons"][number];
@@ -74,9 +72,10 @@ export function Help(props: HelpProps) {
 function Remedy({ of, queue, staysInPlace = false }: HelpProps) {
   const { remedy, command, limit } = of;
   const button = buttonOf(of);
-  if (button === "raise") {
+  const later = secondary.value;
+  if (button === "raise" && typeof later === "object") {
     return (
-      <button type="button" class="strong" onClick={() => raise(of)}>
+      <button type="button" class="strong" onClick={() => later.raiseLimit(of)}>
         Raise it
       </button>
     );
@@ -96,21 +95,4 @@ function Remedy({ of, queue, staysInPlace = false }: HelpProps) {
       {remedy && remedy !== command && <CommandTemplate text={remedy} />}
     </>
   );
-}
-
-async function raise({ text, limit }: Reason): Promise<void> {
-  const { name = "", key, more = {} } = limit ?? {};
-  const [[kind = "", number = ""] = []] = Object.entries(more);
-  const isRate = kind === "starts";
-  const type: FieldType = isRate ? RATE : COUNT;
-  const label = isRate ? "Rate, such as 100/min" : "Number";
-  const given = await confirmWith({
-    title: `Raise ${name}${key === undefined ? "" : ` for ${key}`}`,
-    text: `${shortId(text)}.`,
-    yes: "Raise it",
-    fields: [{ name: "number", label, type, value: type.read(number) }],
-  });
-  if (given === undefined) return;
-  const value = isRate ? type.write(given.number) : Number(given.number);
-  act({ action: "setLimit", limit: name, key, number: { [kind]: value } }, "updated");
 }

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { nameRanges } from "../../src/base/text/numbered-names.ts";
 import type { TaskRow } from "../../src/client/index.ts";
 import type { RetryPlan } from "../../src/task/define/control.ts";
-import { act, notice } from "../acting.ts";
+import { act, notice, TWICE_MS } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { withoutFlags } from "../page-wording.ts";
 import { client, linkTo, may } from "../state.ts";
@@ -19,7 +19,6 @@ interface Care {
   readonly isDangerous?: boolean | undefined;
 }
 
-const DOUBLE_CLICK_MS = 500;
 /** The tasks that were retried a moment ago. They have no plan any more. */
 const justRetried = new Set<string>();
 
@@ -127,7 +126,7 @@ export async function retryTask(task: Task, care: Care = {}): Promise<void> {
     const consent = !justRetried.has(task.id) && (await mayRetry(task, {}, care));
     if (!consent) return;
     justRetried.add(task.id);
-    setTimeout(() => justRetried.delete(task.id), DOUBLE_CLICK_MS);
+    setTimeout(() => justRetried.delete(task.id), TWICE_MS);
     await act({ action: "retry", tasks, ...consent }, "retried");
   } catch (error) {
     if (!justRetried.has(task.id)) notice.value = { text: (error as Error).message, bad: true };

@@ -50,15 +50,17 @@ interface PurgeQueueOptions {
   /** Gets the number of tasks removed so far. */
   readonly onProgress: ((removed: number) => void) | undefined;
   readonly clock: Clock;
+  /** The revision that counts as its beginning. Default: the current one. */
+  readonly asOf?: Revision | undefined;
 }
 
 /** Returns the number of tasks removed. Throws the reason of `signal` when that aborts. */
 export async function purgeQueue(
   store: Store,
   queue: string,
-  { includeScheduled, signal, onProgress, clock }: PurgeQueueOptions,
+  { includeScheduled, signal, onProgress, clock, asOf }: PurgeQueueOptions,
 ): Promise<number> {
-  const begin = await currentRevision(store);
+  const begin = asOf ?? (await currentRevision(store));
   let removed = 0;
   const run = async (scan: IndexScan) => {
     for await (const count of purge(store, begin, scan)) {

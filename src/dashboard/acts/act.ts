@@ -13,6 +13,7 @@ import type { Operation, OperationInput } from "../../app/operations/operation.t
 import { InvalidOptionsError } from "../../base/errors.ts";
 import {
   requireBoolean,
+  requireInteger,
   requireKnownKeys,
   requireOneOf,
   shown,
@@ -23,7 +24,7 @@ import { operationNamed, type Requester, runOperation } from "../operate.ts";
 import { actOnTasks, responseFor, retryGroup, withoutEmptyFields } from "./tasks.ts";
 
 const SKIPS = ["skipWarnings", "skipCautions"];
-const GROUP_FIELDS = ["dryRun", "cursor", ...SKIPS, "text", "since", "until"];
+const GROUP_FIELDS = ["dryRun", "cursor", "asOf", ...SKIPS, "text", "since", "until"];
 const ENQUEUE_FIELDS = Object.keys(operationNamed("tasks.enqueue").options ?? {});
 
 type Receipt = { id?: string; changed?: boolean };
@@ -47,7 +48,7 @@ const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
   enqueue: { runs: "tasks.enqueue", target: "name", fields: ENQUEUE_FIELDS },
   pause: { runs: "queues.pause", target: "queue", fields: ["reason", "revision"] },
   resume: { runs: "queues.resume", target: "queue", fields: ["revision"] },
-  purge: { runs: "queues.purge", target: "queue" },
+  purge: { runs: "queues.purge", target: "queue", fields: ["asOf"] },
   configure: { runs: "queues.set", target: "queue", fields: ["settings", "revision"] },
   setLimit: { runs: "limits.set", target: "limit", fields: ["key", "number", "revision"] },
   pauseLimit: {
@@ -65,7 +66,7 @@ const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
   removeSchedule: { runs: "schedules.remove", target: "schedule" },
 };
 /** The additional fields of an action that selects tasks, either by a list or by a filter. */
-const SELECTORS = { tasks: ["tasks"], filter: ["filter", "dryRun", "cursor"] } as const;
+const SELECTORS = { tasks: ["tasks"], filter: ["filter", "dryRun", "cursor", "asOf"] } as const;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the action supports every field. */
 export function parseAct(body: unknown): Act {
@@ -83,6 +84,7 @@ export function parseAct(body: unknown): Act {
   }
   if (supported.includes("dryRun") && "dryRun" in fields) requireBoolean("dryRun", fields.dryRun);
   for (const name of ["force", ...SKIPS]) requireBoolean(name, fields[name] ?? false);
+  requireInteger("asOf", fields.asOf ?? 0, 0, Number.MAX_SAFE_INTEGER);
   return fields as Act;
 }
 
@@ -93,7 +95,8 @@ function selectorOf(action: string, fields: object): keyof typeof SELECTORS {
 }
 
 /** Checks the user's right, and performs an action. */
-export async function performAct(requester: Requester, act: Act): Promise<Acted> {
+export async function performAct(asker: Requester, act: Act): Promise<Acted> {
+  const requester = { ...asker, asOf: ("asOf" in act ? act.asOf : undefined) ?? undefined };
   const { action } = act;
   const { runs: name, target } = ACTIONS[action];
   const operation = operationNamed(name);
@@ -117,7 +120,7 @@ export async function performAct(requester: Requester, act: Act): Promise<Acted>
 
 /** Translates the fields of an action into the input of its operation. */
 function inputFor({ args = {}, options = {} }: Operation, fields: OperationInput, target: string) {
-  const { action, [target]: targetName, settings, number, revision, ...rest } = fields;
+  const { action, [target]: targetName, settings, number, revision, asOf: _, ...rest } = fields;
   // The members of `settings` or `number` become options. Only the operation's settings may be
   // among them, which are the options that `null` resets.
   const settingNames = Object.keys(options).filter((name) => options[name]?.nullable);

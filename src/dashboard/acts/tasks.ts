@@ -160,8 +160,8 @@ async function removeFailed(
 
 /**
  * Retries one batch of the failed tasks in a group of similar errors. Only failures up to the
- * revision of the first request count, so a task that fails again is not retried again. The cursor
- * carries that revision.
+ * revision of the first request, or `asOf`, count, so a task that fails again is not retried again.
+ * The cursor carries that revision.
  */
 export async function retryGroup(
   requester: Requester,
@@ -178,7 +178,7 @@ export async function retryGroup(
   });
   const revision =
     cursor === undefined
-      ? await currentRevision(app.checkedStore)
+      ? (requester.asOf ?? (await currentRevision(app.checkedStore)))
       : requireInteger("cursor", Number(cursor.split("/")[0]), 0, Number.MAX_SAFE_INTEGER);
   const { letters: failures, complete } = await readFailures(app.services.store, revision);
   const groups = await groupFailures(app.services.store, failures.filter(matchesSearch), requester);

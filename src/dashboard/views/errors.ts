@@ -6,7 +6,6 @@
 import { requireOneOf } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { ErrorGroup, ErrorList } from "../../client/contract.ts";
-import { type Retrying, readRetrying } from "../../diagnosis/retries.ts";
 import type { DeadLetter } from "../../index.ts";
 import {
   type FailureGroup,
@@ -14,6 +13,7 @@ import {
   GROUPS_SHOWN_MAX,
   groupFailures,
   groupMessage,
+  readRetriedFailures,
 } from "../failure-groups.ts";
 import type { Redaction } from "../redaction.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
@@ -31,9 +31,9 @@ export const ERRORS: View = {
     const range = resolveRange(rangeIn(query), clock.now());
     const matchesSearch = failureTest({ ...range, text: query.get("text") ?? "" });
     const { letters: failures, complete } = await readFailures(deps.store);
-    const retried = await readRetrying(deps.store, deps.now);
+    const retried = await readRetriedFailures(deps.store, deps.now);
     const failed = failures.filter(matchesSearch);
-    const retrying = retried.tasks.flatMap(asFailure).filter(matchesSearch);
+    const retrying = retried.letters.filter(matchesSearch);
     const bucketOf = bucketsIn([...failed, ...retrying]);
     const groupsOf = async (alike: readonly DeadLetter[]) =>
       (await groupFailures(deps.store, alike, deps))
@@ -44,19 +44,13 @@ export const ERRORS: View = {
         .map((group) => answerOf(group, bucketOf, deps));
     return {
       groups: await groupsOf(failed),
-      retrying: { groups: await groupsOf(retrying), complete: !retried.more },
+      retrying: { groups: await groupsOf(retrying), complete: retried.complete },
       looked: failures.length,
       complete,
       ...momentOf(deps),
     } satisfies ErrorList;
   },
 };
-
-/** Presents a task that is being retried as a failure, so that it is grouped the same way. */
-function asFailure({ view: { id, name, queue, attempt, error }, at }: Retrying): DeadLetter[] {
-  if (!error) return [];
-  return [{ id, name, queue, attempt, error, reason: "error", failedAt: new Date(at) }];
-}
 
 /** The histogram's buckets evenly divide the time from the first to the last failure. */
 function bucketsIn(failures: readonly DeadLetter[]): (at: Date) => number {

@@ -28,7 +28,7 @@ import {
 import { type Found, isOpenWorkflow, searchTasks } from "../../task/query/search.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { viewOf } from "../../task/read/view.ts";
-import { groupFailures } from "../failure-groups.ts";
+import { failureTest, groupFailures, readRetriedFailures } from "../failure-groups.ts";
 import { Forbidden } from "../refusal.ts";
 import { isWithin, type RangeMs, rangeIn, resolveRange } from "../time-range.ts";
 import { readPausedStep } from "./task-progress.ts";
@@ -165,8 +165,8 @@ function listTab(deps: ViewDeps, tab: TaskTab, request: PageRequest): Promise<Ta
     (inTab?.(task, view) ?? true) &&
     (tab !== "failed" || isWithin(range, view.finishedAt));
   const selection = selectionOf(filterOf(deps), clock.now(), isInTab);
-  if (tab === "failed" && query.has("group"))
-    return listErrorGroup(deps, request, range, selection.fits);
+  if ((tab === "failed" || tab === "scheduled") && query.has("group"))
+    return listErrorGroup(deps, tab, request, range, selection.fits);
   const order = inTab ? "latest" : ORDERS[tab];
   return searchTasks({ store, clock, order, ...selection, ...request, redact, skipsChildren });
 }
@@ -183,18 +183,25 @@ function filterOf({ query, payloads }: ViewDeps): TaskFilter {
   return { ...Object.fromEntries(entries), roots: roots === "true" };
 }
 
-/** The tasks in a group of errors, newest failure first. */
+/** The tasks in a group of errors, newest failure first. `scheduled`: they will be retried. */
 async function listErrorGroup(
   deps: ViewDeps,
-  { cursor, limit }: PageRequest,
+  tab: "failed" | "scheduled",
+  { cursor, limit, text = "" }: PageRequest,
   range: RangeMs,
   fits: Query["fits"],
 ): Promise<TabPage> {
-  const { letters: failures, complete } = await readFailures(deps.store);
-  const within = failures.filter(({ failedAt }) => isWithin(range, failedAt));
-  const groups = await groupFailures(deps.store, within, deps);
+  const { letters: failures, complete } = await (tab === "failed"
+    ? readFailures(deps.store)
+    : readRetriedFailures(deps.store, deps.now));
+  const matchesSearch = failureTest({ ...range, text });
+  const groups = await groupFailures(deps.store, failures.filter(matchesSearch), deps);
+  // A search must not find what was redacted.
+  const group = groups.find(
+    ({ key, last }) => key === deps.query.get("group") && matchesSearch(last),
+  );
   const positionOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
-  const positions = (groups.find(({ key }) => key === deps.query.get("group"))?.failures ?? [])
+  const positions = (group?.failures ?? [])
     .map((failure) => ({ id: failure.id, position: positionOf(failure) }))
     .filter(({ position }) => cursor === undefined || position < cursor)
     .toSorted((a, b) => (a.position < b.position ? 1 : -1));

@@ -18,11 +18,14 @@ import {
   shown,
 } from "../../base/values/options.ts";
 import { type ItemView, readBounded, readBoundedThrough } from "../../store/bounded-reads.ts";
-import type { Store } from "../../store/store.ts";
+import { PastStore } from "../../store/past-store.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { HistoryLostError } from "../../store/store-errors.ts";
 import type { IfRevision } from "../changes/if-revision.ts";
 import { requireId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import type { TaskView } from "../read/view.ts";
+import { AS_OF, type Pinned } from "./pin.ts";
 import { matchOf, type Query, queryTasks } from "./query.ts";
 
 const PAGE_SIZE = 500;
@@ -37,7 +40,7 @@ export const IDS_KEPT = 1_000;
 const CHANGES_AT_ONCE = 64;
 
 /** Options for a change of many tasks. */
-export interface ManyOptions {
+export interface ManyOptions extends Pinned {
   /** Only report which tasks would be changed. Default false. */
   readonly dryRun?: boolean;
   /** Most tasks to change. Default: all that match. */
@@ -100,7 +103,7 @@ export function splitManyOptions<T extends ManyOptions>(
   others: readonly string[],
 ): { readonly many: ManyOptions; readonly own: Omit<T, keyof ManyOptions> } {
   requireKnownKeys(what, given, [...OPTIONS, ...others]);
-  const { dryRun, limit, cursor, onProgress, signal, ...own } = given;
+  const { dryRun, limit, cursor, onProgress, signal, [AS_OF]: asOf, ...own } = given;
   requireBoolean("dryRun", dryRun ?? false);
   if (cursor !== undefined) requireId(cursor);
   if (onProgress !== undefined && typeof onProgress !== "function") {
@@ -108,16 +111,16 @@ export function splitManyOptions<T extends ManyOptions>(
   }
   const many = { dryRun, limit, cursor, onProgress, signal };
   const defined = Object.entries(many).filter(([, value]) => value !== undefined);
-  return { many: Object.fromEntries(defined), own };
+  return { many: { ...Object.fromEntries(defined), [AS_OF]: asOf }, own };
 }
 
 /** Changes the tasks that match; a dry run only counts them. */
 export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<ManyReport> {
-  const { dryRun = false, onProgress, signal } = options;
+  const { dryRun = false, onProgress, signal, [AS_OF]: asOf } = options;
   const unlimited = Number.MAX_SAFE_INTEGER;
   const limit = requireInteger("limit", options.limit ?? unlimited, 1, unlimited);
   // Tasks that are enqueued later are recognized by revision, because clocks may be wrong.
-  const startRevision = await currentRevision(given.store);
+  const startRevision = asOf ?? (await currentRevision(given.store));
   const work: ManyWork = {
     ...given,
     fits: (task, view) => task.createRevision <= startRevision && given.fits(task, view),
@@ -132,7 +135,8 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     const page = await queryTasks({ ...work, cursor, limit: pageLimit });
     const act = (task: TaskView, view: ItemView) =>
       dryRun ? work.can(task) : actOn(work, task, view);
-    const tasks = await filterByConcerns(work, page.items);
+    const listed = asOf === undefined ? page.items : await matchingAt(work, page.items, asOf);
+    const tasks = await filterByConcerns(work, listed);
     const finished: string[] = [];
     for (const group of work.parentsFirst ? byDepth(tasks) : [tasks]) {
       const acted = await readBoundedThrough(group, act, CHANGES_AT_ONCE);
@@ -145,6 +149,25 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     onProgress?.({ ids: finished, done, skipped, cursor });
   } while (cursor !== undefined && done < limit);
   return { done, skipped, ids, cursor };
+}
+
+/**
+ * Leaves out the tasks that have come to match since a revision, such as a running one that has
+ * failed. Only changed tasks are read again. Without that history, they are all left out.
+ */
+async function matchingAt(work: ManyWork, tasks: readonly TaskView[], asOf: Revision) {
+  const verdicts = await readBounded(work.store, tasks, async ({ id, revision }, store) => {
+    if (revision <= asOf) return true;
+    try {
+      const past = new PastStore(store, async () => asOf);
+      const before = await matchOf({ store: past, fits: work.fits }, { id });
+      return before !== undefined && work.can(before);
+    } catch (error) {
+      if (error instanceof HistoryLostError) return false;
+      throw error;
+    }
+  });
+  return tasks.filter((_, index) => verdicts[index]);
 }
 
 async function filterByConcerns({ store, concerns }: ManyWork, tasks: readonly TaskView[]) {
