@@ -188,8 +188,9 @@ function isTokenUnusable(error: unknown): boolean {
   }
 }
 
-/** Whether the user has this right. */
+/** Whether the user has this right. In a view of the past, nobody may change anything. */
 export function may(right: Right): boolean {
+  if (past.value !== undefined && right !== "read" && right !== "payloads") return false;
   return session.value?.rights.includes(right) ?? false;
 }
 

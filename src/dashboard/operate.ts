@@ -21,8 +21,9 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
 import { CLAIM_KINDS } from "../task/keys/claim-keys.ts";
+import { AS_OF } from "../task/query/pin.ts";
 import { requireRight, type Visitor } from "./access.ts";
-import type { Redaction } from "./redaction.ts";
+import { hidesScheduleInput, type Redaction } from "./redaction.ts";
 import { Forbidden, NotFound } from "./refusal.ts";
 
 /** Most tasks that one request changes, so that the user sees the progress and can stop. */
@@ -33,6 +34,8 @@ export interface Requester extends Redaction {
   readonly app: App;
   readonly visitor: Visitor;
   readonly signal?: AbortSignal;
+  /** A change of many tasks covers only those that matched at this revision. */
+  readonly asOf?: number | undefined;
 }
 
 /** @throws NotFound */
@@ -49,7 +52,7 @@ export async function runOperation<Result>(
   name: string,
   given: unknown,
 ): Promise<Result> {
-  const { app, visitor, signal } = requester;
+  const { app, visitor, signal, asOf } = requester;
   const operation = operationNamed(name);
   requireRight(visitor, operation.right);
   const { redact: redactResult } = operation;
@@ -72,13 +75,15 @@ export async function runOperation<Result>(
   const isBulkChange = "dryRun" in fields && "limit" in fields;
   if (isBulkChange)
     input.limit = requireInteger("limit", input.limit ?? CHANGED_MAX, 1, CHANGED_MAX);
+  const pin = asOf === undefined ? {} : { [AS_OF]: asOf };
   const run = (more: OperationInput = {}) =>
-    operation.run(app, { ...input, ...more } as never, {
+    operation.run(app, { ...input, ...more, ...pin } as never, {
       clock: systemClock,
       ...(signal && { signal }),
       ...(requester.mayHideData && { redact: requester.redact }),
     });
   if (requester.hasCustomRedact) await requireVisibleInputs(requester, input, run);
+  if (name === "schedules.edit") await requireVisibleScheduleInput(requester, input);
   const result = await run();
   return (redactResult ? redactResult(result as never, requester.redact) : result) as Result;
 }
@@ -149,6 +154,20 @@ async function requireVisibleInputs(
         "Leave the input out, or change it with etask tasks edit.",
     );
   });
+}
+
+/** Refuses to overwrite the input of a schedule if parts of it are hidden from the user. */
+async function requireVisibleScheduleInput(
+  requester: Requester,
+  { name, input }: OperationInput,
+): Promise<void> {
+  if (!requester.hasCustomRedact || input === undefined) return;
+  const schedule = await requester.app.schedules.get(name as string);
+  if (!schedule || !hidesScheduleInput(requester, schedule)) return;
+  throw new InvalidOptionsError(
+    `Parts of the input of ${name} are hidden from you, and a new input would overwrite them. ` +
+      "Leave the input out, or change it with etask schedules edit.",
+  );
 }
 
 /** Throws unless the task's definition or the request names a queue. */

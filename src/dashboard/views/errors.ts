@@ -6,7 +6,6 @@
 import { requireOneOf } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { ErrorGroup, ErrorList } from "../../client/contract.ts";
-import { type Retrying, readRetrying } from "../../diagnosis/retries.ts";
 import type { DeadLetter } from "../../index.ts";
 import { readLabels } from "../../task/read/label.ts";
 import { readTask } from "../../task/read/task-reader.ts";
@@ -17,6 +16,7 @@ import {
   GROUPS_SHOWN_MAX,
   groupFailures,
   groupMessage,
+  readRetriedFailures,
 } from "../failure-groups.ts";
 import type { Redaction } from "../redaction.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
@@ -34,9 +34,9 @@ export const ERRORS: View = {
     const range = resolveRange(rangeIn(query), clock.now());
     const matchesSearch = failureTest({ ...range, text: query.get("text") ?? "" });
     const { letters: failures, complete } = await readFailures(deps.store);
-    const retried = await readRetrying(deps.store, deps.now);
+    const retried = await readRetriedFailures(deps.store, deps.now);
     const failed = failures.filter(matchesSearch);
-    const retrying = retried.tasks.flatMap(asFailure).filter(matchesSearch);
+    const retrying = retried.letters.filter(matchesSearch);
     const bucketOf = bucketsIn([...failed, ...retrying]);
     const groupsOf = async (alike: readonly DeadLetter[]) =>
       (await groupFailures(deps.store, alike, deps))
@@ -49,7 +49,7 @@ export const ERRORS: View = {
       groups: await withLabels(await groupsOf(failed), deps),
       retrying: {
         groups: await withLabels(await groupsOf(retrying), deps),
-        complete: !retried.more,
+        complete: retried.complete,
       },
       looked: failures.length,
       complete,
@@ -73,12 +73,6 @@ async function withLabels(
     const label = labels.get(group.example);
     return label === undefined ? group : { ...group, label };
   });
-}
-
-/** Presents a task that is being retried as a failure, so that it is grouped the same way. */
-function asFailure({ view: { id, name, queue, attempt, error }, at }: Retrying): DeadLetter[] {
-  if (!error) return [];
-  return [{ id, name, queue, attempt, error, reason: "error", failedAt: new Date(at) }];
 }
 
 /** The histogram's buckets evenly divide the time from the first to the last failure. */
