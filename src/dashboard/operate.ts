@@ -21,7 +21,6 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
 import { CLAIM_KINDS } from "../task/keys/claim-keys.ts";
-import { AS_OF } from "../task/query/pin.ts";
 import { requireRight, type Visitor } from "./access.ts";
 import type { Redaction } from "./redaction.ts";
 import { Forbidden, NotFound } from "./refusal.ts";
@@ -75,10 +74,10 @@ export async function runOperation<Result>(
   const isBulkChange = "dryRun" in fields && "limit" in fields;
   if (isBulkChange)
     input.limit = requireInteger("limit", input.limit ?? CHANGED_MAX, 1, CHANGED_MAX);
-  const pin = asOf === undefined ? {} : { [AS_OF]: asOf };
   const run = (more: OperationInput = {}) =>
-    operation.run(app, { ...input, ...more, ...pin } as never, {
+    operation.run(app, { ...input, ...more } as never, {
       clock: systemClock,
+      asOf,
       ...(signal && { signal }),
       ...(requester.mayHideData && { redact: requester.redact }),
     });

@@ -43,6 +43,8 @@ export interface CallContext {
   readonly signal?: AbortSignal;
   /** Removes what the caller must not see of a task; absent if nothing is hidden. */
   readonly redact?: (task: TaskView) => TaskView;
+  /** A change of many tasks covers only those that matched at this revision. */
+  readonly asOf?: number | undefined;
   /** Told of the progress of a long change. */
   readonly onProgress?: (progress: Pick<ManyProgress, "done"> & Partial<ManyProgress>) => void;
 }
