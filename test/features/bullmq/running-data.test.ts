@@ -1,6 +1,9 @@
 import { expect, test } from "vitest";
 import { DelayedError, type Job } from "../../../src/bullmq/index.ts";
+import { taskKey } from "../../../src/task/keys/keyspace.ts";
+import { writing } from "../../support/commit-holds.ts";
 import { dropSessions } from "../../support/sessions.ts";
+import { openCounted } from "./lists/counted.ts";
 import { gate, next, open } from "./quick.ts";
 
 test("bullmq: updateData is stored when it resolves, and a retry or move goes on from it", async () => {
@@ -64,6 +67,25 @@ test("bullmq: updateData fails in an attempt that has lost its job", async () =>
   await expect(lost?.updateData("stale")).rejects.toThrow("has lost");
   pass();
   expect(await job.waitUntilFinished()).toBe("added");
+});
+
+test("bullmq: updateData stores nothing if the job is lost before its commit", async () => {
+  await using counted = await openCounted();
+  const { app, store, queue, work } = counted;
+  const { pass, passed } = gate();
+  const worker = work((job) => passed.then(() => job.data), { concurrency: 2 });
+  const [first, both] = [next(worker, "active"), next(worker, "active", 2)];
+  const job = await queue.add("a", "added");
+  const [[running]] = (await first) as [[Job]];
+  const isEdit = writing(taskKey(`bull-mail.${job.id}`, "spec"));
+  store.beforeCommit = async (parts) => {
+    if (!parts.some(isEdit)) return;
+    await dropSessions(app);
+    await both;
+  };
+  await expect(running.updateData("stale")).rejects.toThrow("has lost");
+  expect((await queue.getJob(`${job.id}`))?.data).toBe("added");
+  pass();
 });
 
 test("bullmq: updateData refuses data that is too large, and keeps the old", async () => {
