@@ -1,5 +1,9 @@
-import type { File, Suite, Task } from "@vitest/runner";
-import { VitestTestRunner } from "vitest/runners";
+import {
+  type RunnerTestFile as File,
+  type RunnerTestSuite as Suite,
+  type RunnerTask as Task,
+  TestRunner,
+} from "vitest";
 import { recordCoverage } from "./test/support/coverage.ts";
 import { cpuSecondsWithChildren } from "./test/support/cpu-time.ts";
 import { guardCounter } from "./test/support/guard-counter.ts";
@@ -17,7 +21,7 @@ const REMOVALS: Record<string, string[]> | null = JSON.parse(
  * Runs tests as Vitest does, but leaves out those that need a program which this system neither has
  * nor can install: `MissingProgram` in scripts/debian.mjs. scripts/tests/missing.mjs judges them.
  */
-export default class Runner extends VitestTestRunner {
+export default class Runner extends TestRunner {
   #writeCoverage: ((file: string) => Promise<void>) | undefined;
   /** Only with `npm test -- --measure`. */
   #cpuSecondsBefore: number | undefined;

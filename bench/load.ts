@@ -88,7 +88,7 @@ async function startWorker(url: string): Promise<ChildProcess> {
 /** Enqueues at the rate given; what the store does not keep up with is left out and counted. */
 async function produce(elapsed: () => number): Promise<void> {
   const underWay = new Set<Promise<unknown>>();
-  for (let due = 0; elapsed() < runMs; ) {
+  for (let due = 0; elapsed() < runMs;) {
     const target = Math.floor((elapsed() * rate) / 1_000);
     for (; due < target; due += 1) {
       if (underWay.size >= UNDER_WAY_MAX) {

@@ -7,7 +7,6 @@
  */
 import { channel } from "node:diagnostics_channel";
 import { createApp } from "etask";
-import { createDeferred } from "../src/base/async/deferred.ts";
 import { startPostgres } from "../test/support/postgres-server.ts";
 import { readOptions } from "../test/support/program-options.ts";
 import { sharesOf } from "./shares.ts";
@@ -30,14 +29,14 @@ await report("producer", async () => {
 });
 
 let finished = 0;
-let round = createDeferred<void>();
+let round = Promise.withResolvers<void>();
 channel("etask:task:finished").subscribe(() => {
   finished += 1;
   if (finished % TASKS === 0) round.resolve();
 });
 await app.createWorker({ concurrency: 100 }).start();
 await report("worker", () => {
-  round = createDeferred();
+  round = Promise.withResolvers();
   return round.promise;
 });
 

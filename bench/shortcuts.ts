@@ -65,7 +65,7 @@ async function awaitEach(store: string, handlerMs: number, children: number) {
   await using app = await open(store, [child, parent]);
   await app.createWorker({ idle: false }).start();
   const times: number[] = [];
-  for (const end = performance.now() + RUN_MS; times.length < 3 || performance.now() < end; ) {
+  for (const end = performance.now() + RUN_MS; times.length < 3 || performance.now() < end;) {
     const startedAt = performance.now();
     await (await (children > 0 ? parent : child).delay(0)).result();
     times.push(performance.now() - startedAt);

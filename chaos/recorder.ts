@@ -70,7 +70,7 @@ export class Recorder {
    */
   async #lastChange(revision: Revision): Promise<Revision> {
     let last = 0;
-    for (let start = ""; ; ) {
+    for (let start = ""; ;) {
       const { end } = prefixRange("");
       const page = await this.#store.range({ start, end }, { revision });
       for (const { key, modRevision } of page.entries) {

@@ -173,7 +173,7 @@ async function joinModules(modules, work) {
       chunkNames: "parts/[hash]",
       format: "esm",
       platform: "node",
-      target: "node20",
+      target: "node26",
       packages: "external",
       // The maps are for our own tools, and are not packed. No file refers to its map, because a
       // process that has source maps enabled, as under tsx, would keep them all in memory.

@@ -1,4 +1,4 @@
-// Installs other versions of Node for the tests: `node scripts/node.mjs 26` prints the path of the
+// Installs another version of Node: `node scripts/node.mjs 26` prints the path of the
 // program. It comes from the npm package `node`, so only npm is needed.
 import { existsSync } from "node:fs";
 import { join } from "node:path";

@@ -1,8 +1,8 @@
 // Prepares a fresh clone: `node scripts/setup.mjs`. Other scripts call it before anything is
 // installed, so it uses only Node itself.
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync, rmSync, statSync, utimes } from "node:fs";
-import { dirname, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
@@ -11,8 +11,7 @@ import { fileURLToPath } from "node:url";
 /** The folder of the repository. */
 export const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
-/** @type {[major: number, minor: number]} */
-const NODE_MIN = [20, 19];
+const NODE_MIN = 26;
 const LOCK_MS = 60_000;
 const LOCK_POLL_MS = 200;
 const REMOVE = { recursive: true, force: true };
@@ -21,17 +20,13 @@ const REMOVE = { recursive: true, force: true };
 export class Refusal extends Error {}
 
 /**
- * Installs the dependencies if they are missing or older than package-lock.json.
+ * Installs the dependencies if they are missing or older than package-lock.json. On a Node that is
+ * too old, it runs this script again on a current one instead, and ends the process.
  *
- * @throws Refusal when Node is too old or npm fails.
+ * @throws Refusal when npm fails.
  */
 export async function ensureInstalled() {
-  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-  if (major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])) {
-    throw new Refusal(
-      `etask needs Node ${NODE_MIN.join(".")} or newer; this is ${process.versions.node}.`,
-    );
-  }
+  if (Number.parseInt(process.versions.node, 10) < NODE_MIN) process.exit(await runOnCurrentNode());
   // npm writes its own copy of the lock file last, so an interrupted installation lacks it.
   const installed = modifiedMs("node_modules/.package-lock.json");
   if (installed >= modifiedMs("package-lock.json")) return;
@@ -46,6 +41,18 @@ export async function ensureInstalled() {
         "is configured for (npm config get registry) and write access to node_modules/.",
     );
   }
+}
+
+/** Installs Node into `.cache/`, runs this script with it, and resolves to the exit code. */
+async function runOnCurrentNode() {
+  process.stderr.write(`etask needs Node ${NODE_MIN}, so this command uses one in .cache/node/.\n`);
+  const args = [join(ROOT, "scripts/node.mjs"), String(NODE_MIN)];
+  const folder = String(execFileSync(process.execPath, args, { stdio: [0, "pipe", 2] })).trim();
+  const env = { ...process.env, PATH: `${folder}${delimiter}${process.env.PATH}` };
+  // The terminal also sends Ctrl-C to the script, which may have to clean up.
+  process.on("SIGINT", () => {});
+  const options = { env, cwd: process.cwd() };
+  return exitCodeOf(await run(join(folder, "node"), process.argv.slice(1), options));
 }
 
 /**

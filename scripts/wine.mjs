@@ -25,7 +25,7 @@ export async function findWindowsNode() {
   }
   const node = join(NODE_FOLDER, "node.exe");
   try {
-    if (!existsSync(node)) await fromConda(["nodejs=22"], NODE_FOLDER, "win-64");
+    if (!existsSync(node)) await fromConda(["nodejs=26"], NODE_FOLDER, "win-64");
     return node;
   } catch (error) {
     const how = `install micromamba, or put node.exe into ${NODE_FOLDER}`;

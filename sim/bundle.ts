@@ -23,7 +23,7 @@ export async function openBundle(entry: string): Promise<Bundle> {
     bundle: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     packages: "external",
   });
   return { path: outfile, [Symbol.asyncDispose]: () => rm(outfile, { force: true }) };

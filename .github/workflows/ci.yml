@@ -24,7 +24,7 @@ jobs:
         stage: [demo, quick, check, long, storms]
     container:
       # The servers come from Debian's packages.
-      image: node:20-bookworm
+      image: node:26-bookworm
       # Tests kill processes, and wait until their orphans are gone.
       options: --init
     env:

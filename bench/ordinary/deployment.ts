@@ -117,7 +117,7 @@ export class Deployment implements AsyncDisposable {
     const { at: begunAt } = await producer.ask("arrivals", arrivals, SLACK_MS);
     const until = performance.now() + SLACK_MS;
     const tallies: Tally[] = [];
-    for (let missing = atMs.length; missing > 0; ) {
+    for (let missing = atMs.length; missing > 0;) {
       if (performance.now() > until) {
         throw new Error(`${this.contender.name}: ${missing} ${load.title} have not ended.`);
       }

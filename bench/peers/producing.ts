@@ -138,7 +138,7 @@ export async function enqueueFlow(
   let skipped = 0;
   let failure: unknown;
   while (elapsed() < forMs && failure === undefined) {
-    for (const due = Math.floor((elapsed() * rate) / 1_000); sent + skipped < due; ) {
+    for (const due = Math.floor((elapsed() * rate) / 1_000); sent + skipped < due;) {
       if (underWay.size >= UNDER_WAY_MAX) {
         skipped += 1;
         continue;

@@ -126,7 +126,7 @@ export function textOf(path: string): string {
 
 function treesOf(roots: readonly number[], all: readonly Process[]): readonly Process[] {
   const wanted = new Set(roots);
-  for (let grown = true; grown; ) {
+  for (let grown = true; grown;) {
     const children = all.filter(({ pid, parent }) => wanted.has(parent) && !wanted.has(pid));
     for (const { pid } of children) wanted.add(pid);
     grown = children.length > 0;

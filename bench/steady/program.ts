@@ -1,6 +1,5 @@
 /** The producer, or one worker, of `steady.ts`. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { createDeferred } from "../../src/base/async/deferred.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { importEtask } from "../cluster/clients/etask.ts";
 import { randomJobOf } from "../peers/producing.ts";
@@ -19,7 +18,7 @@ interface Input {
 
 type Opened = Awaited<ReturnType<typeof open>>;
 
-const firstStart = createDeferred<void>();
+const firstStart = Promise.withResolvers<void>();
 /** Since when each free slot has been free. The last is used first, so an unused one shows. */
 const freeSince: number[] = [];
 let counts = { plainStarts: 0, customers: [] as number[], pauseMs: 0 };

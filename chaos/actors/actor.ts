@@ -3,7 +3,6 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { createWriteStream } from "node:fs";
 import { join } from "node:path";
-import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import type { Command, Notice, Role, Setup } from "./program.ts";
 
@@ -34,7 +33,7 @@ export class Actor implements AsyncDisposable {
   role: Role;
   readonly #options: ActorOptions;
   #child: ChildProcess | undefined;
-  #heard = new Map<Notice, Deferred<void>>();
+  #heard = new Map<Notice, PromiseWithResolvers<void>>();
   #lives = 0;
   #skewMs = 0;
   #frozen = false;
@@ -107,9 +106,9 @@ export class Actor implements AsyncDisposable {
     child.stdout?.pipe(said);
     child.stderr?.pipe(said);
     this.#heard = new Map([
-      ["ready", createDeferred<void>()],
-      ["quiet", createDeferred<void>()],
-      ["settled", createDeferred<void>()],
+      ["ready", Promise.withResolvers<void>()],
+      ["quiet", Promise.withResolvers<void>()],
+      ["settled", Promise.withResolvers<void>()],
     ]);
     child.on("message", (notice: Notice) => {
       // If somebody else ends it, that caller decides whether to restart it.

@@ -9,7 +9,6 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Chance, chanceFor } from "../../sim/engine/chance.ts";
-import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { compiledProgram } from "../../test/support/compiled-program.ts";
 import { examine, saidIn } from "./chain.ts";
@@ -94,7 +93,7 @@ function startWriter(store: string, name: string): Writer {
   const command = [WRITER, store, name];
   const child = spawn(process.execPath, command, { stdio: ["ignore", "pipe", "inherit"] });
   const lines: string[] = [];
-  const { promise: opened, resolve, reject } = createDeferred<void>();
+  const { promise: opened, resolve, reject } = Promise.withResolvers<void>();
   const reader = createInterface({ input: child.stdout });
   reader.on("line", (line) => {
     lines.push(line);

@@ -150,7 +150,7 @@ function momentsOf(steps: readonly Step[]): Moment[] {
 
 function piecesOf(offset: number, bytes: Buffer): Piece[] {
   const pieces: Piece[] = [];
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const remaining = PAGE_BYTES - ((offset + from) % PAGE_BYTES);
     const piece = bytes.subarray(from, from + remaining);
     pieces.push({ offset: offset + from, bytes: piece });

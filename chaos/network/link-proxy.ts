@@ -119,14 +119,14 @@ export class LinkProxy implements AsyncDisposable {
     server.on("close", () => {
       if (!link.halfOpen) this.#end(link);
     });
-    client.on("data", (bytes) => {
+    client.on("data", (bytes: Buffer) => {
       if (!link.known) {
         link.source = this.#rules.sourceOf?.(bytes);
         link.known = true;
       }
       this.#pass(link, client, server, bytes, "out");
     });
-    server.on("data", (bytes) => this.#pass(link, server, client, bytes, "back"));
+    server.on("data", (bytes: Buffer) => this.#pass(link, server, client, bytes, "back"));
     this.#applyTo(link);
   }
 

@@ -111,7 +111,7 @@ async function everything(store: Store): Promise<Entry[]> {
   const found: Entry[] = [];
   const { end } = prefixRange("");
   let revision: number | undefined;
-  for (let start = ""; ; ) {
+  for (let start = ""; ;) {
     const page = await store.range({ start, end }, revision === undefined ? {} : { revision });
     revision = page.revision;
     found.push(...page.entries.filter((entry) => !isDamaged(entry.key)));

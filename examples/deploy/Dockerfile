@@ -1,5 +1,5 @@
 # An image of a project with a worker. docs/operating/deployment.md explains how to build and run it.
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 ENV NODE_ENV=production
 

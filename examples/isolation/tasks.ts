@@ -22,7 +22,7 @@ export const runPlugin = defineTask({
   run({ plugin }: { plugin: string }): string {
     if (plugin === "endless") for (;;);
     if (plugin === "greedy")
-      for (const held: unknown[] = []; ; ) held.push(new Array(10_000).fill(1));
+      for (const held: unknown[] = []; ;) held.push(new Array(10_000).fill(1));
     if (plugin === "rude") process.exit(1);
     if (plugin === "broken") process.abort();
     return `${plugin} ran in process ${process.pid}`;

@@ -24,7 +24,7 @@ export async function runVitest(run) {
   const passOf = (file) => passes.ofTestFile(file.project.name, nameOf(file));
   const recorder = createRecorder(passOf, run.recordsRefusals);
   const { createVitest } = await import("vitest/node");
-  const vitest = await createVitest("test", {
+  const vitest = await createVitest({
     project: projects,
     reporters: [recorder, ...(run.isSilent ? [] : [createProgress()]), ...[reporter].flat()],
     onUnhandledError: recorder.onUnhandledError,
@@ -39,8 +39,6 @@ export async function runVitest(run) {
     const due = selected.filter((file) => !passOf(file).exists());
     const earlier = selected.length - due.length;
     if (earlier > 0) say(`passed earlier: ${earlier} of ${selected.length} test files`);
-    // With their sizes, Vitest starts the largest files first.
-    await vitest.cache.stats.populateStats(vitest.config.root, due);
     if (due.length > 0) await vitest.runTestSpecifications(due, true);
     if (run.listsSlowest) listSlowest(vitest.state.getTestModules());
     return resultOf(vitest.state);

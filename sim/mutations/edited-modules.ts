@@ -52,7 +52,7 @@ function compile(path: string, source: string): CompiledModule {
     sourcefile: path,
     loader: "ts",
     format: "cjs",
-    target: "node20",
+    target: "node26",
     // Turns `import()` into `require`, so that it finds the edited files too.
     supported: { "dynamic-import": false },
     define: { "import.meta.url": JSON.stringify(pathToFileURL(path).href) },

@@ -1,5 +1,4 @@
 import { onAbort } from "../../src/base/async/aborted.ts";
-import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { inRange, type KeyRange } from "../../src/store/range.ts";
 import type { Revision, WatchBatch, WatchOptions } from "../../src/store/store.ts";
 import type { Span } from "../promises/spans.ts";
@@ -25,7 +24,7 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
   readonly #epochEnded: AbortSignal | undefined;
   #forgetEpoch: (() => void) | undefined;
   #position: Revision;
-  #asked: Deferred<IteratorResult<WatchBatch>> | undefined;
+  #asked: PromiseWithResolvers<IteratorResult<WatchBatch>> | undefined;
   #onItsWay = false;
   #silence: Span | undefined;
   #ended = false;
@@ -52,7 +51,7 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
       return Promise.reject(this.#epochEnded.reason);
     }
     if (this.#ended) return Promise.resolve({ done: true, value: undefined });
-    this.#asked = createDeferred();
+    this.#asked = Promise.withResolvers();
     const isDirty = this.#network.storage.revision > this.#position;
     if (isDirty || this.#process.link?.isBehind) this.#deliverSoon();
     return this.#asked.promise;

@@ -1,5 +1,4 @@
 /** I19: the counts of each queue agree with the records of its tasks. */
-import { groupBy } from "../../src/base/collections/group-by.ts";
 import { withCounts } from "../../src/broker/queues/queue-counts.ts";
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
 import { pagesOf, prefixRange } from "../../src/store/range.ts";
@@ -14,7 +13,7 @@ export async function checkCounts(storage: MemoryStorage, now: number): Promise<
   const store = { range: async (range, options = {}) => storage.range(range, options) } as Store;
   const entries: Entry[] = [];
   for await (const page of pagesOf(store, prefixRange("task/"))) entries.push(...page.entries);
-  const tasks = [...groupBy(entries, ({ key }) => key.split("#")[0] ?? "").values()].flatMap(
+  const tasks = [...Map.groupBy(entries, ({ key }) => key.split("#")[0] ?? "").values()].flatMap(
     (own) => {
       const task = joinTask(own, storage.revision);
       // Readers no longer show a task whose removal has begun.
@@ -23,7 +22,10 @@ export async function checkCounts(storage: MemoryStorage, now: number): Promise<
       return [{ queue, state, isListed: !task.spec.parent || isUndoing(task.state ?? {}) }];
     },
   );
-  const queues = [...groupBy(tasks, ({ queue }) => queue)].map(([queue, own]) => ({ queue, own }));
+  const queues = [...Map.groupBy(tasks, ({ queue }) => queue)].map(([queue, own]) => ({
+    queue,
+    own,
+  }));
   return (await withCounts(store, now, queues)).flatMap(({ queue, own, ...counted }) => {
     const real = {
       scheduled: own.filter(({ state }) => state === "scheduled").length,

@@ -3,7 +3,7 @@ import { callsOf, effectOf, isTouched, wasCalled } from "./calls.ts";
 import { clockExcuse, ROUNDING_MS } from "./faults.ts";
 import type { Claim, Journal, Order, Task } from "./journal.ts";
 import { byStart, covers, overlaps, timeText } from "./spans.ts";
-import { groupBy, isEnd, openSpans } from "./tasks.ts";
+import { isEnd, openSpans } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** The calls with one key, and their tasks in the order of creation. */
@@ -19,7 +19,7 @@ interface Keyed {
 /** Judges each key. `sim/replace` judges `replace` and `again`. */
 export function checkKeys(journal: Journal, verdicts: Verdicts): void {
   const keyOf = ({ name, asked: { claim } }: Order) => `${name} ${claim?.kind} ${claim?.key}`;
-  for (const orders of groupBy(journal.orders, keyOf).values()) {
+  for (const orders of Map.groupBy(journal.orders, keyOf).values()) {
     const claim = orders[0]?.asked.claim;
     // A refused request becomes a failed task, which never has the key.
     const tasks = orders

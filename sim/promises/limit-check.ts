@@ -12,7 +12,7 @@ import {
   semaphoreOf,
 } from "./settings.ts";
 import { byStart, covers, NEVER, timeText } from "./spans.ts";
-import { busySpans, groupBy, hasStarted, isEnd, isWorkflow, startOf } from "./tasks.ts";
+import { busySpans, hasStarted, isEnd, isWorkflow, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 const SETTING_MS = 500;
@@ -37,7 +37,7 @@ export function checkLimits(journal: Journal, verdicts: Verdicts): void {
   const runs = journal.tasks.flatMap((task) => task.runs).sort(byStart);
   const firsts = runs.filter((run) => run === run.phase.runs[0]);
   const all = firsts.flatMap((run) => run.phase.limits.map((limit) => ({ run, limit })));
-  for (const uses of groupBy(all, ({ limit }) => semaphoreOf(limit)).values()) {
+  for (const uses of Map.groupBy(all, ({ limit }) => semaphoreOf(limit)).values()) {
     const { limit: first } = uses[0] as Use;
     const possible = limitNumbers(journal, first);
     const pauses = limitPauses(journal, first).is;
@@ -131,7 +131,7 @@ function checkRate(journal: Journal, start: Start, verdicts: Verdicts): void {
 }
 
 function checkQueues(journal: Journal, runs: readonly Run[], verdicts: Verdicts): void {
-  for (const [queue, its] of groupBy(runs, ({ phase }) => phase.queue)) {
+  for (const [queue, its] of Map.groupBy(runs, ({ phase }) => phase.queue)) {
     const pauses = queuePauses(journal, queue);
     if (!pauses.some(({ value }) => value)) continue;
     for (const { phase } of its) {
@@ -164,7 +164,7 @@ function zombieExcuse(
 /** A batch has one slot, and a workflow lends its own. */
 function checkSlots(journal: Journal, runs: readonly Run[], verdicts: Verdicts): void {
   const single = runs.filter((run) => !run.isBatched && !isWorkflow(run.phase.task));
-  for (const its of groupBy(single, ({ process }) => process.name).values()) {
+  for (const its of Map.groupBy(single, ({ process }) => process.name).values()) {
     for (const { from, process, phase } of its) {
       const busy = its.filter((run) => usesSlot(run, from));
       verdicts.expect("limits: slots", phase.task.id, busy.length <= process.slots, () => [

@@ -13,7 +13,7 @@ import type { Call, Journal, Limit, Phase, Process, Task } from "./journal.ts";
 import type { Excuse, Rule } from "./manual.ts";
 import { limitNumbers, semaphoreOf } from "./settings.ts";
 import { extended, longest, overlaps, type Span, timeText, within } from "./spans.ts";
-import { groupBy, hasStarted, isWorkflow, startOf } from "./tasks.ts";
+import { hasStarted, isWorkflow, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** Tasks that leave a queue within this time may look like the takes of two workers. */
@@ -37,7 +37,7 @@ interface Pass {
 /** Judges each take against each task that it leaves waiting. */
 export function checkOrder(capacity: Capacity, verdicts: Verdicts): void {
   const chosen = capacity.takes.filter(({ runs, task }) => runs.length > 0 && !task.isIdle);
-  const takesByQueue = groupBy(chosen, ({ queue }) => queue);
+  const takesByQueue = Map.groupBy(chosen, ({ queue }) => queue);
   for (const left of capacity.waits) {
     const firstPassed = new Map<Process, number>();
     const passes = (takesByQueue.get(left.queue) ?? [])
@@ -218,7 +218,7 @@ function checkRoundRobin(
     ({ taken }) =>
       !mayBeOwn(taken) && !mayHaveKeptPermits(taken) && !isOlderAndPlain(capacity, taken, left),
   );
-  const byGroup = groupBy(others, ({ taken, worker }) => `${worker.name} ${groupsOf(taken)}`);
+  const byGroup = Map.groupBy(others, ({ taken, worker }) => `${worker.name} ${groupsOf(taken)}`);
   for (const its of byGroup.values()) {
     for (const [index, pass] of its.entries()) {
       const { taken, waited } = pass;

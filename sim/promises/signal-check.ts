@@ -3,7 +3,7 @@ import { callsOf, effectOf, wasCalled } from "./calls.ts";
 import { clockExcuse } from "./faults.ts";
 import type { Call, Journal, Step, Task } from "./journal.ts";
 import { overlaps, timeText } from "./spans.ts";
-import { firstEndOf, groupBy } from "./tasks.ts";
+import { firstEndOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** These may forget what a workflow has received. */
@@ -21,7 +21,7 @@ export function checkSignals(journal: Journal, verdicts: Verdicts): void {
   const calls = callsOf(journal, "signal", "ask", "signalOrStart");
   for (const task of journal.tasks) {
     const steps = task.runs.flatMap((run) => run.steps).filter(({ kind }) => kind === "waitFor");
-    const waits = [...groupBy(steps, ({ round, name }) => `${round} ${name}`).values()].map(
+    const waits = [...Map.groupBy(steps, ({ round, name }) => `${round} ${name}`).values()].map(
       (its) => ({ first: its[0] as Step, ended: its.find(({ result }) => result !== undefined) }),
     );
     const sent = calls.filter(({ subject }) => subject === task.id);
@@ -44,7 +44,7 @@ function checkOnce(
   const idOf = (call: Call) => String(call.options.id ?? sent.indexOf(call));
   const idsOf = ({ result }: Step) =>
     new Set(sent.filter(({ options }) => options.value === result).map(idOf));
-  for (const steps of groupBy(received, (step) => [...idsOf(step)].join()).values()) {
+  for (const steps of Map.groupBy(received, (step) => [...idsOf(step)].join()).values()) {
     const [step] = steps as [Step];
     const { size } = idsOf(step);
     verdicts.expect("signals: once", task.id, steps.length <= size, () => [

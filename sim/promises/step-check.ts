@@ -5,7 +5,7 @@ import { clockExcuse, hadFault, isLost, ROUNDING_MS } from "./faults.ts";
 import type { Journal, Phase, Run, Step, Task, Work } from "./journal.ts";
 import type { Excuse } from "./manual.ts";
 import { byStart, type Span, timeText } from "./spans.ts";
-import { deadlineOf, firstEndOf, groupBy, isEnd, REVIVALS } from "./tasks.ts";
+import { deadlineOf, firstEndOf, isEnd, REVIVALS } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** A call of a function, with the request of the run in which it was made. */
@@ -17,7 +17,7 @@ interface StepWork extends Work {
 export function checkSteps(journal: Journal, verdicts: Verdicts): void {
   for (const task of journal.tasks.filter(({ isChunk }) => !isChunk)) {
     const all = task.runs.flatMap(({ steps }) => steps);
-    for (const steps of groupBy(all, ({ round, name }) => `${round} ${name}`).values()) {
+    for (const steps of Map.groupBy(all, ({ round, name }) => `${round} ${name}`).values()) {
       checkRepeats(journal, task, steps, verdicts);
       checkTries(journal, task, steps, verdicts);
       checkUndoneOnce(journal, task, steps, verdicts);
@@ -145,7 +145,7 @@ function checkAllUndone(journal: Journal, end: Phase, verdicts: Verdicts): void 
     ]);
   }
   const unsure = steps.filter(({ undoIfUnsure }) => undoIfUnsure && end.state !== "succeeded");
-  for (const [name, requests] of groupBy(unsure, (step) => step.name)) {
+  for (const [name, requests] of Map.groupBy(unsure, (step) => step.name)) {
     const begun = Math.max(...startsOf(journal, requests).filter((at) => at < end.from));
     if (begun < 0) continue;
     const isUndone = undos.some((it) => it.step.name === name && it.until >= begun);

@@ -56,14 +56,3 @@ export function deadlineOf({ order }: Task): number {
 export function startOf({ from }: Span): Span {
   return { from, until: from };
 }
-
-/** Groups items by a text. `Map.groupBy` needs Node 21. */
-export function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => string) {
-  const groups = new Map<string, Item[]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item));
-    if (group) group.push(item);
-    else groups.set(keyOf(item), [item]);
-  }
-  return groups;
-}

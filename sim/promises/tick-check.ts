@@ -4,7 +4,7 @@ import { beatDisturbances, clockExcuse, lateExcuse } from "./faults.ts";
 import type { Call, Journal, Task } from "./journal.ts";
 import { msOf } from "./options.ts";
 import { byStart, covers, overlaps, type Span, timeText, without } from "./spans.ts";
-import { firstEndOf, groupBy, openSpans, startOf } from "./tasks.ts";
+import { firstEndOf, openSpans, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** A Beat creates a task within this time of its instant, or of the end of the earlier run. */
@@ -30,7 +30,7 @@ interface Schedule {
 /** Judges each schedule. All of them catch up on missed runs. */
 export function checkTicks(journal: Journal, verdicts: Verdicts): void {
   const all = callsOf(journal, ...CHANGES);
-  for (const [name, calls] of groupBy(all, ({ subject }) => subject ?? "")) {
+  for (const [name, calls] of Map.groupBy(all, ({ subject }) => subject ?? "")) {
     const valuesBy = <Value>(initial: Value, setBy: (call: Call) => readonly Value[]) => {
       const writes = calls.flatMap((call) => setBy(call).map((value) => [call, value] as const));
       return possibleValues(journal, initial, writes);

@@ -6,7 +6,7 @@ import type { Call, Journal, Order, Phase, Task } from "./journal.ts";
 import type { Rule } from "./manual.ts";
 import { msOf } from "./options.ts";
 import { byStart, overlaps, timeText } from "./spans.ts";
-import { groupBy, hasStarted, isEnd, isWorkflow, REVIVALS, startOf } from "./tasks.ts";
+import { hasStarted, isEnd, isWorkflow, REVIVALS, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** A Beat makes a due task ready within this time. */
@@ -122,7 +122,10 @@ class TaskTimes {
   /** A sleep, or a wait that times out, lasts from its first request on. */
   #checkSleeps(): void {
     const timed = this.#task.runs.flatMap(({ steps }) => steps).filter(({ ms }) => ms);
-    for (const steps of groupBy(timed, ({ kind, name, ms }) => `${kind} ${name} ${ms}`).values()) {
+    for (const steps of Map.groupBy(
+      timed,
+      ({ kind, name, ms }) => `${kind} ${name} ${ms}`,
+    ).values()) {
       const [first] = steps.toSorted(byStart);
       const ended = steps.find(({ result }) => result === "undefined");
       if (first?.ms && ended) this.#notBefore("time: sleep", ended.until, first.from + first.ms);

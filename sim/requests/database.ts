@@ -2,7 +2,6 @@
  * The application's database, in which the store lives: its transactions, and the rows that they
  * have committed and the store has not taken in yet. It follows `src/store/postgres/sql`.
  */
-import { groupBy } from "../../src/base/collections/group-by.ts";
 import { fieldsIn } from "../../src/base/values/json.ts";
 import {
   type Deposit,
@@ -165,7 +164,7 @@ export class Database {
 
   behindLarge(skipped: readonly string[]): WaitingRequest[] {
     const byNumber = this.waiting().sort((a, b) => Number(a.number) - Number(b.number));
-    const all = [...groupBy(byNumber, ({ transaction }) => transaction)];
+    const all = [...Map.groupBy(byNumber, ({ transaction }) => transaction)];
     const large = all.findIndex(([, { length }]) => length > this.#bounds.large);
     const behind = all.slice(large + 1).filter(([xid]) => large >= 0 && !skipped.includes(xid));
     const bySize = behind.map(([, requests]) => requests).sort((a, b) => a.length - b.length);

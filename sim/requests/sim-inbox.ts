@@ -1,4 +1,3 @@
-import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { shared } from "../../src/base/async/shared.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
 import {
@@ -27,7 +26,7 @@ export type Ask = <Answer>(what: string, act: () => Answer) => Promise<Answer>;
 
 interface Open {
   readonly values: Map<string, Uint8Array>;
-  readonly ended: Deferred<void>;
+  readonly ended: PromiseWithResolvers<void>;
 }
 
 /** The inbox of one process, like `src/store/postgres/inbox.ts`. */
@@ -90,7 +89,7 @@ export class SimInbox implements StoreInbox {
 
   async put(given: unknown, deposits: readonly Deposit[]): Promise<Revision> {
     const tx = await this.#statementIn(given);
-    const open = this.#open.get(tx) ?? { values: new Map(), ended: createDeferred<void>() };
+    const open = this.#open.get(tx) ?? { values: new Map(), ended: Promise.withResolvers<void>() };
     for (const deposit of deposits) {
       const { key, value } = deposit;
       if (key.startsWith(REQUEST_PREFIX)) {

@@ -63,7 +63,7 @@ async function read(id: string, { app, clock, ledger: { diary } }: Performer): P
   const stateOf = async () => JSON.stringify(await app.tasks.get(id));
   const events: StreamEvent<string>[] = [];
   // It resumes after its first event, after its second, after its fourth, and so on.
-  for (let ended: string | undefined; ended !== "succeeded"; ) {
+  for (let ended: string | undefined; ended !== "succeeded";) {
     const reader = app.tasks.stream<string>(id, OUTPUT, { signal, after: events.at(-1)?.cursor });
     const enough = 2 * events.length;
     for await (const event of reader) if (events.push(event) >= enough) break;

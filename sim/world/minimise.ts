@@ -57,7 +57,7 @@ async function shrink<T>(
   fails: (rest: readonly T[]) => Promise<boolean>,
 ): Promise<void> {
   for (let size = Math.ceil(list().length / 2); size >= 1; size = Math.floor(size / 2)) {
-    for (let from = 0; from < list().length; ) {
+    for (let from = 0; from < list().length;) {
       const rest = list().filter((_, index) => index < from || index >= from + size);
       if (!(await fails(rest))) from += size;
     }

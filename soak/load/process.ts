@@ -1,7 +1,6 @@
 /** One process under load, as its parent sees it. */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { within } from "../../src/base/async/within.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import type { Command, Notice, Setup } from "./program.ts";
@@ -15,7 +14,7 @@ export class LoadProcess {
   readonly name: string;
   readonly #child: ChildProcess;
   readonly #ended: Promise<undefined>;
-  #answer: Deferred<Notice> = createDeferred();
+  #answer: PromiseWithResolvers<Notice> = Promise.withResolvers();
   #expected = false;
 
   private constructor(setup: Setup, onAccident: (what: string) => void) {
@@ -42,7 +41,7 @@ export class LoadProcess {
   /** Its own measurements; `undefined` if it has ended or does not answer. */
   async measure(): Promise<Readonly<Record<string, number>> | undefined> {
     if (!this.#child.connected) return undefined;
-    this.#answer = createDeferred();
+    this.#answer = Promise.withResolvers();
     this.#tell("measure");
     const values = await this.#answered(ANSWER_MS_MAX);
     return typeof values === "object" ? values : undefined;

@@ -9,7 +9,6 @@
  * their running time toward the browser tool's timeout.
  */
 
-import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { Turnstile } from "../base/async/turnstile.ts";
 import { requireInteger } from "../base/values/options.ts";
 import { type BrowserCall, browserPause } from "../client/chat-stream.ts";
@@ -40,7 +39,7 @@ export class BrowserCalls {
    */
   readonly #isUnfinished = new Map<string, boolean>();
   /** By tool call id: the calls that the browser has not been asked to run yet. */
-  readonly #unasked = new Map<string, { call: BrowserCall; asked: Deferred<void> }>();
+  readonly #unasked = new Map<string, { call: BrowserCall; asked: PromiseWithResolvers<void> }>();
   /**
    * A semaphore that applies `toolCallConcurrency` if there are browser tools. Under the SDK's own
    * limit, a call that waits for the browser would block the calls behind it.
@@ -94,7 +93,7 @@ export class BrowserCalls {
 
   /** Queues a call for the browser. Resolves when the request has been written to the stream. */
   ask(call: BrowserCall): Promise<void> {
-    const asked = createDeferred<void>();
+    const asked = Promise.withResolvers<void>();
     this.#unasked.set(call.toolCallId, { call, asked });
     this.#askIfIdle();
     return asked.promise;

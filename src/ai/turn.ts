@@ -6,7 +6,6 @@
  * work, because the SDK catches a tool's error and reports it to the model.
  */
 
-import { createDeferred } from "../base/async/deferred.ts";
 import type { TaskContext } from "../index.ts";
 import { BrowserCalls } from "./browser-calls.ts";
 import { TurnCallbacks } from "./callbacks.ts";
@@ -51,7 +50,7 @@ export class Turn {
   /** By id: the outputs of tool calls, which the SDK may not have passed on yet. */
   readonly outputs: Map<string, unknown> = new Map();
   readonly browserCalls: BrowserCalls;
-  readonly #failure = createDeferred<never>();
+  readonly #failure = Promise.withResolvers<never>();
   #hasFailed = false;
 
   constructor(ctx: TaskContext, settings: SdkCall, options: RunAgentOptions, messageId: string) {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { WatchEvent } from "../store/store.ts";
 import { taskKey } from "../task/keys/keyspace.ts";
@@ -26,12 +26,12 @@ test("recent states: a removal is remembered, whichever of the task's keys goes 
   }
 });
 
-test("recent states: only changes up to its revision were forgotten", () => {
+test("recent states: only changes up to its revision were forgotten", async () => {
   const change = fc.record({
     id: fc.integer({ min: 0, max: 5_000 }).map(String),
     bytes: fc.constantFrom(1, 1, 1, 300_000, 5_000_000),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { minLength: 1, maxLength: 200 }), (changes) => {
       const recent = new RecentStates(0);
       const last = new Map<string, number>();

@@ -68,7 +68,7 @@ export async function* streamEvents(
   const resume = { cursor: after };
   let createRevision: Revision | undefined;
   // This repeats only if the store loses writes, or to check again a cursor that seems lost.
-  for (let cursorChecks = 1; ; ) {
+  for (let cursorChecks = 1; ;) {
     let cursor: StreamCursor | undefined;
     const epochEnd = store.epochs?.current.ended;
     const stop = new AbortController();

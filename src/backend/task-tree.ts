@@ -10,7 +10,6 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import { shownPayload } from "../base/values/envelope.ts";
 import { ignoreLostHistory } from "../coordination/until-keys.ts";
 import { PastStore } from "../store/past-store.ts";
@@ -247,7 +246,7 @@ function treeOf(node: Node): TaskTree {
   const lost = new Set(races.flatMap((race) => race.lost));
   const stepNameOf = (child: Node) =>
     stepOfTask(child.stored.id.slice(stored.id.length + 1), steps);
-  const byName = groupBy(children, stepNameOf);
+  const byName = Map.groupBy(children, stepNameOf);
   const names = [...new Set([...steps.keys(), ...byName.keys()])].filter(
     // Hide the internal step in which a chunk (a task with several inputs) records its progress.
     (name) => !(stored.spec.chunk && name === chunkKey(stored.spec)),

@@ -1,8 +1,7 @@
 import { getEventListeners } from "node:events";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../test/support/extent.ts";
-import { createDeferred } from "../base/async/deferred.ts";
 import { withCheckedWatches } from "../coordination/checks/checked-store.ts";
 import { NARROW_PER_SECOND_MAX } from "../coordination/topic-watches.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
@@ -94,7 +93,7 @@ function setup(watches: "replay" | "skip" | "dead" = "replay") {
       away = value;
     },
     holdSpecs: () => {
-      const { promise, resolve } = createDeferred<void>();
+      const { promise, resolve } = Promise.withResolvers<void>();
       held = promise;
       return resolve;
     },
@@ -153,7 +152,7 @@ test("waiters: no end is ever missed, whatever happens between enqueue, end and 
   tags: "long",
 }, async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.boolean(), async (steps, skips) => {
+    fc.property(fc.array(step, { maxLength: 40 }), fc.boolean(), async (steps, skips) => {
       const bundle = setup(skips ? "skip" : "replay");
       const { waiters, clock, storage } = bundle;
       const revisions = new Map<string, number>();
@@ -389,7 +388,7 @@ test("waiters: however many waits one signal ends, it has one listener", async (
 
 test("waiters: closing fails all waits and leaves nothing running, also in the middle of a start", async () => {
   const { clock, waiters, counts, enqueue, setAway } = setup();
-  const outcome = createDeferred<unknown>();
+  const outcome = Promise.withResolvers<unknown>();
   waiters.wait("a", enqueue("a"), never()).catch(outcome.resolve);
   await waiters.close();
   expect(await outcome.promise).toMatchObject({ code: "STORE_CLOSED" });

@@ -22,7 +22,6 @@
  */
 
 import { onAbort } from "../base/async/aborted.ts";
-import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { holdProcess, releaseProcess } from "../base/async/hold-process.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
@@ -60,7 +59,7 @@ const NOW = Number.POSITIVE_INFINITY;
 /** The result of a wait: the final state, or `undefined` if the task was removed. */
 export type LastState = StateRecord | undefined;
 
-interface Waiter extends Deferred<LastState> {
+interface Waiter extends PromiseWithResolvers<LastState> {
   /** A revision at which the task is known to have been unfinished; 0 if none is known. */
   unfinishedAt: Revision;
   /** An end counts only if it still held at this revision, such as that of the app's own retry. */
@@ -371,7 +370,7 @@ function earliestUsefulStart(watch: Watch, newest: Revision, replayed: number): 
 
 /** Creates a waiter. It avoids a spread, because fields that follow one take more memory. */
 function waiterOf(unfinishedAt: Revision, validAtMin: Revision): Waiter {
-  const { promise, resolve, reject } = createDeferred<LastState>();
+  const { promise, resolve, reject } = Promise.withResolvers<LastState>();
   return { promise, resolve, reject, unfinishedAt, validAtMin, isOver: false };
 }
 

@@ -134,7 +134,7 @@ async function missedRevisions(
 ): Promise<Revision[]> {
   if (since === undefined) return [];
   const written: Revision[] = [];
-  for (let at = lastWriteOf(present); at > since; ) {
+  for (let at = lastWriteOf(present); at > since;) {
     written.push(at);
     const options = { limit: TASK_KEYS_MAX, revision: at - 1, keysOnly: true };
     const before = await store.range(range, options).catch(ignoreLostHistory);

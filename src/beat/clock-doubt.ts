@@ -91,7 +91,7 @@ export async function aheadOfOthers(
 export async function rest(runtime: Runtime, signal: AbortSignal): Promise<void> {
   const { clock } = runtime;
   const [wall, monotonic] = [clock.now(), clock.monotonic()];
-  for (let pastMs = 0; pastMs < DOUBT_MS && !signal.aborted; ) {
+  for (let pastMs = 0; pastMs < DOUBT_MS && !signal.aborted;) {
     await pause(runtime, POLL_MS, signal);
     pastMs = clock.monotonic() - monotonic;
     if (clock.now() - wall < pastMs - LEAP_MS) return;

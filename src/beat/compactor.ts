@@ -72,7 +72,7 @@ export async function runCompactor(
   const handover = await handoverOf(beat);
   let samples = inheritedSamples(handover, clock);
   let compactedTo: Revision = 0;
-  for (let compactedAt = samples[0]?.at ?? clock.monotonic(); !signal.aborted; ) {
+  for (let compactedAt = samples[0]?.at ?? clock.monotonic(); !signal.aborted;) {
     const revision = await currentRevision(store);
     const now = clock.monotonic();
     // `ledMs` is a clock that runs on across leaders, so the next one can tell the sample's age.

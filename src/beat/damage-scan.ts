@@ -66,7 +66,7 @@ export class DamagePass {
   /** Checks the tasks of the next keys, and returns the bytes of the keys and states. */
   async step(keys: number = FAST_STEP_KEYS): Promise<number> {
     let bytes = 0;
-    for (let limit = keys; limit > 0 && this.#ranges[0]; ) {
+    for (let limit = keys; limit > 0 && this.#ranges[0];) {
       const range = this.#ranges[0];
       const { entries, more } = await this.#reader.range(range, { limit, keysOnly: true });
       const orphanIds: string[] = [];

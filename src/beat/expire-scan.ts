@@ -27,7 +27,7 @@ export async function* scanExpire(
   withSteps?: boolean,
 ): AsyncGenerator<readonly Entry[], void> {
   let cursorMs = fromMs ?? (await firstMinute(store, expireRange(untilMs)));
-  for (let stepMs = MINUTE_MS; cursorMs !== undefined && cursorMs < untilMs; ) {
+  for (let stepMs = MINUTE_MS; cursorMs !== undefined && cursorMs < untilMs;) {
     const toMs = Math.min(untilMs, cursorMs + stepMs);
     const range = expireBetween(cursorMs, toMs);
     if (toMs - cursorMs > MINUTE_MS) {

@@ -124,7 +124,7 @@ async function sweepPermits(
     const countsMs = Math.max(perMs, await periodOf(semaphore)) + LATE_MS;
     return measureAgeMs(String(entry.modRevision), at) >= countsMs;
   };
-  for (const remaining = [...permits.values()]; remaining.length > 0; ) {
+  for (const remaining = [...permits.values()]; remaining.length > 0;) {
     const parts: Part[] = [];
     for (const entry of remaining.splice(0, PERMITS_AT_ONCE)) {
       const { key, modRevision } = entry;

@@ -80,7 +80,7 @@ async function clear(
   before?: typeof addUpHoursOf,
 ): Promise<void> {
   const { store } = beat;
-  for (let more = true; more && !signal.aborted; ) {
+  for (let more = true; more && !signal.aborted;) {
     const page = await store.range(range, { limit: COMMIT_PARTS_MAX });
     if (page.entries.length === 0) return;
     const keys = page.entries.map(({ key }) => key);

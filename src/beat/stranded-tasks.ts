@@ -67,7 +67,7 @@ export async function findStrandedTasks(
   const ranges = [...searchRanges(now)];
   const hasCapacity = () => tasks.length + damaged.length + orphans.length < CANDIDATES_MAX;
   // `ranges` is what remains to be read; the first range shrinks with each page.
-  for (let keys = 0; ranges[0] && keys < keysMax && hasCapacity(); ) {
+  for (let keys = 0; ranges[0] && keys < keysMax && hasCapacity();) {
     const page = await readTasks(reader, ranges[0], PAGE_KEYS);
     orphans.push(...(await orphansIn(store, page)));
     const reads = page.groups.map(({ id, entries }) => joinRecords(id, entries, page.revision));

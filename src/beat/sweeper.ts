@@ -56,7 +56,7 @@ async function sweep(beat: BeatDeps, withSteps: boolean, signal: AbortSignal): P
   const chunksMax = withSteps ? WORKFLOW_CHUNKS_MAX : CHUNKS_AT_ONCE_MAX;
   // The minute at which the next sweep begins; `undefined` for a full sweep.
   let from: number | undefined;
-  for (let fullAt = clock.monotonic(); !signal.aborted; ) {
+  for (let fullAt = clock.monotonic(); !signal.aborted;) {
     const until = minuteOf(clock.now());
     if (from === undefined) fullAt = clock.monotonic();
     for await (const entries of scanExpire(store, from, until, withSteps)) {

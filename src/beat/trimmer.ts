@@ -40,7 +40,7 @@ export class Trimmer {
     const ledger = this.#ledger;
     const doubtful = ledger.excess(queue) ? ledger.doubtful(queue) : [];
     for (const minute of doubtful) await this.#recount(minute);
-    for (let excess = ledger.excess(queue); excess && !signal.aborted; ) {
+    for (let excess = ledger.excess(queue); excess && !signal.aborted;) {
       const minute = ledger.soonest(queue);
       if (minute === undefined) break;
       const readWholeMinute = await this.#trimMinute(queue, minute, excess, signal);

@@ -77,7 +77,7 @@ export class JobLists {
     // The size is unknown at first, and the caller may want only the first job.
     let size = 1;
     for await (const ids of pages) {
-      for (let start = 0; start < ids.length; ) {
+      for (let start = 0; start < ids.length;) {
         const some = ids.slice(start, start + size);
         const found = await Promise.all(some.map((id) => this.#app.tasks.get(id)));
         const tasks = found.filter((task) => task !== undefined);

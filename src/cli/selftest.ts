@@ -148,7 +148,7 @@ async function tryCase(
 
 /** Removes the keys of selftests that were killed. */
 async function removeAbandoned(store: Store): Promise<void> {
-  for (let { start, end } = SELFTEST_RANGE; ; ) {
+  for (let { start, end } = SELFTEST_RANGE; ;) {
     const { entries } = await store.range({ start, end }, { limit: 1 });
     const nonce = entries[0]?.key.split("/")[1];
     if (nonce === undefined) return;

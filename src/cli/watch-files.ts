@@ -156,7 +156,7 @@ class WatchedFiles {
 
   /**
    * Also treats a new file beside a watched one as a change, until the next change. This is for a
-   * child that has exited: the cause may be a missing import, which Node 20 does not report once
+   * child that has exited: the cause may be a missing import, which Node may not report once
    * the TypeScript compiler is registered.
    */
   includeNewFiles(): void {

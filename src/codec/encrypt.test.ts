@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { encrypt } from "./encrypt.ts";
 
@@ -8,9 +8,9 @@ const PLAIN = Buffer.from('"secret"');
 const encoded = (plain: Uint8Array = PLAIN) =>
   encrypt({ keys: [OLD] }).encode(plain, TASK) as Buffer;
 
-test("encrypt: any bytes come back, also after a rotation", () => {
+test("encrypt: any bytes come back, also after a rotation", async () => {
   const rotated = encrypt({ keys: [NEW, OLD] });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array(), (plain) => {
       expect(rotated.decode(encoded(plain), TASK)).toEqual(Buffer.from(plain));
     }),

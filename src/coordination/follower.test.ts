@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
@@ -47,9 +47,9 @@ const step = fc.record({
   next: fc.constantFrom("go on", "turn", "compact"),
 });
 
-test("follower: its view is the range, whatever changes and whenever history is lost", () =>
-  fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+test("follower: its view is the range, whatever changes and whenever history is lost", async () =>
+  await fc.assert(
+    fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
       const { clock, storage, store, write, held } = setup();
       const view = createView();
       const ending = new AbortController();

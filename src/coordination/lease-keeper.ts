@@ -19,7 +19,6 @@
  * time.
  */
 
-import { createDeferred } from "../base/async/deferred.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { publish } from "../base/events/events.ts";
@@ -148,7 +147,7 @@ export async function startLeaseKeeper(
 
 function renewHere(store: Store, board: LeaseBoard, runtime: Runtime): Renewer {
   const ending = new AbortController();
-  const gone = createDeferred<void>();
+  const gone = Promise.withResolvers<void>();
   let running: Promise<void> | undefined;
   return {
     gone: gone.promise,

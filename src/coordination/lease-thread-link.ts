@@ -10,7 +10,6 @@
  */
 
 import { MessageChannel, type MessagePort, type Worker as Thread } from "node:worker_threads";
-import { createDeferred } from "../base/async/deferred.ts";
 import { within } from "../base/async/within.ts";
 import type { ExitWait } from "../base/process/exit-hooks.ts";
 import { startThread } from "../base/thread.ts";
@@ -138,7 +137,7 @@ class LeaseThread {
     const thread = await this.#ready;
     const { port1: own, port2: port } = new MessageChannel();
     const send = (message: LeaseMessage) => own.postMessage(message);
-    const gone = createDeferred<void>();
+    const gone = Promise.withResolvers<void>();
     own.on("message", (answer: LeaseAnswer) => {
       if (answer === "gone") gone.resolve();
       else send({ pong: true });
@@ -191,7 +190,7 @@ class LeaseThread {
       sharesEnv: postgres !== undefined,
     });
     this.#ended = new Promise((resolve) => thread.once("exit", () => resolve()));
-    const ready = createDeferred<void>();
+    const ready = Promise.withResolvers<void>();
     const fail = (cause?: unknown) => {
       this.#retire();
       const message = "The lease thread could not open the store.";
@@ -235,7 +234,7 @@ class LeaseThread {
 
   /** Waits for `event` for at most `STOP_MS_MAX`, and keeps the process alive meanwhile. */
   async #waitFor(thread: Thread, event: Promise<void>): Promise<void> {
-    const late = createDeferred<void>();
+    const late = Promise.withResolvers<void>();
     const cancel = this.#clock.after(STOP_MS_MAX, late.resolve);
     this.#waiters += 1;
     thread.ref();

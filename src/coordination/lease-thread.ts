@@ -8,7 +8,6 @@
  */
 
 import { parentPort, workerData } from "node:worker_threads";
-import { createDeferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { openStore } from "../store/open-store.ts";
@@ -31,7 +30,7 @@ if (!parent) throw new Error("lease-thread.ts must be run as a worker thread.");
 const { url, sent, pgDefaults } = workerData as LeaseThreadData;
 const runtime = { clock: systemClock, random: systemRandom };
 const report = (answer: LeaseThreadAnswer) => parent.postMessage(answer);
-const stopped = createDeferred<void>();
+const stopped = Promise.withResolvers<void>();
 parent.on("message", (message: LeaseThreadMessage) => {
   if (message === "stop") stopped.resolve();
   else void serve(message);
@@ -47,8 +46,10 @@ async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
   if (pgDefaults) setPgDefaults(pgDefaults);
   const send = (answer: LeaseAnswer) => port.postMessage(answer);
   const ending = new AbortController();
-  const leaseToKeep = createDeferred<{ keep: Lease; blockedKey: string | undefined } | undefined>();
-  let pong = createDeferred<void>();
+  const leaseToKeep = Promise.withResolvers<
+    { keep: Lease; blockedKey: string | undefined } | undefined
+  >();
+  let pong = Promise.withResolvers<void>();
   let writing = Promise.resolve();
   port.on("message", (message: LeaseMessage) => {
     if ("keep" in message) leaseToKeep.resolve(message);
@@ -61,7 +62,7 @@ async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
     }
   });
   const ping = () => {
-    pong = createDeferred();
+    pong = Promise.withResolvers();
     send("ping");
     return pong.promise;
   };

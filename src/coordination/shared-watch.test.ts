@@ -1,5 +1,4 @@
 import { expect, onTestFinished, test } from "vitest";
-import { createDeferred } from "../base/async/deferred.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { put } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
@@ -68,7 +67,7 @@ test("shared watch: listeners may leave during a delivery, and the last one stop
 
 test("shared watch: it does not open for a listener that has left meanwhile", async () => {
   const { store, watch, hear } = setup();
-  const found = createDeferred<number>();
+  const found = Promise.withResolvers<number>();
   watch.add("all", hear);
   const opening = watch.open(() => found.promise);
   watch.delete("all", hear);

@@ -5,7 +5,6 @@
  * If errors are redacted for the user, the groups are formed again from the redacted errors, so
  * that neither the groups nor their keys reveal hidden text.
  */
-import { groupBy } from "../base/collections/group-by.ts";
 import { commonMessage } from "../base/text/common-message.ts";
 import { sharedMessage } from "../base/text/shared-message.ts";
 import { readRetrying } from "../diagnosis/retries.ts";
@@ -105,7 +104,7 @@ function withCodes(message: string, { cause, status }: DeadLetter["error"]): str
 
 /** Merges groups with the same key. */
 function mergeGroups(groups: readonly FailureGroup[]): FailureGroup[] {
-  const merged = [...groupBy(groups, ({ key }) => key)].map(([key, alike]) => ({
+  const merged = [...Map.groupBy(groups, ({ key }) => key)].map(([key, alike]) => ({
     key,
     last: alike.map(({ last }) => last).reduce((a, b) => (b.failedAt >= a.failedAt ? b : a)),
     failures: alike.flatMap(({ failures }) => failures),

@@ -3,7 +3,6 @@
  * dashboard's JSON API. `readFormOrJson` is lenient, because it also serves callbacks from
  * third-party webhooks and HTML forms, which come in several formats. JSON is always UTF-8.
  */
-import { groupBy } from "../base/collections/group-by.ts";
 import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { readBytes } from "../base/text/body.ts";
 import { bodyText, charsetOf, lenientBodyText, textIn } from "../base/text/body-text.ts";
@@ -98,7 +97,7 @@ async function multipartFields(body: Buffer, type: string): Promise<string[][]> 
 }
 
 function valueOfForm(form: readonly string[][]): unknown {
-  const fields = [...groupBy(form, ([name = ""]) => name)].map(([name, pairs]) => {
+  const fields = [...Map.groupBy(form, ([name = ""]) => name)].map(([name, pairs]) => {
     const values = pairs.map(([, value = ""]) => value);
     return [name, values.length > 1 ? values : values[0]];
   });

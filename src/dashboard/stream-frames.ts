@@ -8,7 +8,6 @@ import type { App } from "../app/app.ts";
 import { readerOfEvents, streamEvents } from "../backend/stream-reader.ts";
 import { StreamWatch } from "../backend/stream-watch.ts";
 import { onAbort } from "../base/async/aborted.ts";
-import { createDeferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
 import type { NotFollowed } from "../client/feed-answers.ts";
 import type { StreamFrame } from "../client/followed-stream.ts";
@@ -47,7 +46,7 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
       ? undefined
       : systemClock.after(POLL_MS_MAX, () => pollTimeout.abort());
     const signal = AbortSignal.any([given, pollTimeout.signal]);
-    const opened = createDeferred<StoredTask>();
+    const opened = Promise.withResolvers<StoredTask>();
     const options = { signal, follow: asked.follow, ...(asked.after && { after: asked.after }) };
     const { parts } = app.services;
     const streams = asked.past ? new StreamWatch(asked.past, parts.streams.runtime) : parts.streams;

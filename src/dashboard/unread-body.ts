@@ -9,7 +9,7 @@ const DISCARD_BYTES_MAX = 256 * 1_048_576;
 export function discardBody(chunks: Chunks, clock: Clock): Promise<boolean> {
   let isLate = false;
   const read = async () => {
-    for (let bytes = 0; bytes <= DISCARD_BYTES_MAX && !isLate; ) {
+    for (let bytes = 0; bytes <= DISCARD_BYTES_MAX && !isLate;) {
       const { done, value } = await chunks.next();
       if (done) return true;
       bytes += value.length;

@@ -8,7 +8,6 @@
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { listNodes } from "../broker/nodes/list.ts";
@@ -60,7 +59,7 @@ export async function checkClusters(
   const rows = outcomeRows(workers);
   const workerTotals = rows.filter(({ tag, node }) => tag === undefined && node === undefined);
   const deploy = await readDeploy(context, workerTotals);
-  const clusters = [...groupBy(rows, ({ name }) => name)].flatMap(([name, ofType]) => {
+  const clusters = [...Map.groupBy(rows, ({ name }) => name)].flatMap(([name, ofType]) => {
     const ofWorkers = workerTotals.filter((row) => row.name === name);
     // Node and tag clusters also explain a worker that stands out, so it is not reported again.
     const nodesAndTags = [...clustersSharing("node", ofType), ...clustersSharing("tag", ofType)];
@@ -76,7 +75,7 @@ export async function checkClusters(
   const largestFirst = clusters.toSorted(
     (a, b) => sumOfTallies(b.rows).failed - sumOfTallies(a.rows).failed,
   );
-  const byLocation = [...groupBy(largestFirst, keyOf).values()].slice(0, CLUSTERS_MAX);
+  const byLocation = [...Map.groupBy(largestFirst, keyOf).values()].slice(0, CLUSTERS_MAX);
   const found = await mapConcurrent(byLocation, async ([first, ...others]) =>
     first ? [await findingOf(context, first, others)] : [],
   );
@@ -85,7 +84,7 @@ export async function checkClusters(
 
 /** Compares each release with those that run beside it, or else with those that it has replaced. */
 function releaseClusters(all: readonly OutcomeRow[], deploy: Deploy | undefined): FailureCluster[] {
-  return [...groupBy(all, ({ worker }) => worker.release ?? "")].flatMap(([release, rows]) => {
+  return [...Map.groupBy(all, ({ worker }) => worker.release ?? "")].flatMap(([release, rows]) => {
     if (release === "" || rows.some(isHealthy)) return [];
     const isOnlyRelease = rows.length === all.length;
     if (!isOnlyRelease) return clusterOf("release", release, rows, peersOf(rows, all));

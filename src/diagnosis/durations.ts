@@ -7,7 +7,6 @@
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
 import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
@@ -92,7 +91,7 @@ export async function checkDurations(
     code === "running"
       ? ofRunning.more || !work.running.complete
       : more || (code === "late" && queueHeads.length > 0);
-  const groups = [...groupBy(late, ({ code, task }) => `${code} ${task.spec.name}`).values()];
+  const groups = [...Map.groupBy(late, ({ code, task }) => `${code} ${task.spec.name}`).values()];
   const found = await mapConcurrent(groups, (lateTasks) =>
     lateFinding(context, lateTasks, lateTasks.some(isSampled)),
   );

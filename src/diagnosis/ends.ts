@@ -6,7 +6,6 @@
  * Reads are bounded, so a long index is sampled. Failures with `noAlert` ("routine") are skipped.
  */
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { PageReader } from "../store/page-reader.ts";
@@ -116,7 +115,7 @@ export async function readBeginnings(
 ): Promise<ReadonlyMap<string, number>> {
   const beginnings = new Map<string, number>();
   const limit = sampleSize(store, BACK_PAGE);
-  await mapConcurrent([...groupBy(ends, ({ queue = "" }) => queue)], async ([queue, group]) => {
+  await mapConcurrent([...Map.groupBy(ends, ({ queue = "" }) => queue)], async ([queue, group]) => {
     const index = queue ? failedIndex(queue) : expiredIndex;
     const unfinished = new Set(group.map(({ subject }) => subject));
     let until = from;

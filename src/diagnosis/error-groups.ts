@@ -1,5 +1,4 @@
 /** Tells the failures of one task type apart by their errors, so that one does not hide another. */
-import { groupBy } from "../base/collections/group-by.ts";
 
 /** Most findings about the failures of one type. */
 export const ERROR_GROUPS_MAX = 5;
@@ -16,7 +15,7 @@ export function errorGroups<Item>(
   subjectOf: (item: Item) => string,
   most: number = ERROR_GROUPS_MAX,
 ): AlikeFailures<Item>[] {
-  const groups = [...groupBy(items, subjectOf)]
+  const groups = [...Map.groupBy(items, subjectOf)]
     .map(([subject, alike]) => ({ subject, items: alike }))
     .sort((a, b) => b.items.length - a.items.length);
   if (groups.length <= most) return groups;

@@ -5,7 +5,6 @@
  * of queue mail expired".
  */
 
-import { groupBy } from "../base/collections/group-by.ts";
 import type { RedactTask, WhyReason } from "../broker/why/reason.ts";
 import { RULES } from "../broker/why/rules.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -48,7 +47,7 @@ async function originOf(store: Store, id: string, depth = 0): Promise<TaskView |
 
 /** A message prefix that names the error of the majority, and the node if all tasks share one. */
 export function errorPrefix(failing: readonly TaskView[], see: RedactTask): string {
-  const alike = groupBy(failing, ({ error }) => (error ? errorTrait(error) : ""));
+  const alike = Map.groupBy(failing, ({ error }) => (error ? errorTrait(error) : ""));
   const [task] = [...alike.values()].find(({ length }) => 2 * length > failing.length) ?? [];
   const isOneNode = new Set(failing.map(nodeOf)).size === 1;
   if (!task) {

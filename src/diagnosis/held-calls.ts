@@ -5,7 +5,6 @@
  */
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import { isNodeDown, listNodes } from "../broker/nodes/list.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import {
@@ -51,7 +50,7 @@ export async function checkHeldCalls(
   const postponed = await mapConcurrent(all, async (task) =>
     task && (await isPostponedOften(store, now, task)) ? [task] : [],
   );
-  const types = [...groupBy(postponed.flat(), ({ spec }) => spec.name)];
+  const types = [...Map.groupBy(postponed.flat(), ({ spec }) => spec.name)];
   const advice = advise(
     isNodeDown(absentNodes[0])
       ? OPERATING_STEPS.restoreAwaitedNode()

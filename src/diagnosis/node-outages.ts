@@ -5,7 +5,6 @@
  * retired are left out.
  */
 
-import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
@@ -79,7 +78,7 @@ function labelsOf({ labels }: NodeView): string[] {
 function outagesOf(off: readonly OffNode[], nodes: readonly NodeView[]): Map<string, OffNode[]> {
   const outages = new Map<string, OffNode[]>();
   if (off.length < 2) return outages;
-  const all = groupBy(nodes.flatMap(labelsOf), (label) => label);
+  const all = Map.groupBy(nodes.flatMap(labelsOf), (label) => label);
   for (let ungrouped of wavesOf(off)) {
     for (const label of rankedLabels(ungrouped, all)) {
       const labelled = ungrouped.filter(({ labels }) => labels.includes(label));
@@ -112,7 +111,7 @@ function rankedLabels(
   all: ReadonlyMap<string, readonly unknown[]>,
 ): string[] {
   const labels = wave.flatMap((node) => node.labels);
-  return [...groupBy(labels, (label) => label)]
+  return [...Map.groupBy(labels, (label) => label)]
     .filter(([, { length }]) => length > 1)
     .map(([label, { length }]) => ({ label, rank: length ** 2 / (all.get(label)?.length ?? 1) }))
     .sort((a, b) => b.rank - a.rank || (a.label < b.label ? -1 : 1))

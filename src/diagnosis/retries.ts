@@ -9,7 +9,6 @@
  */
 
 import { interleave, spreadOver } from "../base/collections/fair-share.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readRefusal } from "../broker/why/why-running.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -97,7 +96,7 @@ async function sampleLongIndex(
 ): Promise<RetryingPage> {
   const readsMax = sampleSize(store, READS_MAX);
   const failing = outcomes.filter(({ failed, tag, node }) => failed > 0 && !tag && !node);
-  const failingByType = groupBy(failing, ({ name }) => name);
+  const failingByType = Map.groupBy(failing, ({ name }) => name);
   const [survey, paused] = await Promise.all([
     recentSurvey(store, now, [...failingByType.keys()]),
     readFront(store, "paused", sampleSize(store, PAUSED_PAGE)),
@@ -147,7 +146,7 @@ export function sizeOfGroup({ coverage }: RetryingPage, name: string, length: nu
  */
 function sampleIdsByType(store: Store, entries: readonly IndexedRetry[]): string[][] {
   const oldestMax = sampleSize(store, OLDEST_OF_TYPE);
-  return [...groupBy(entries, ({ name }) => name).values()].map((ofType) => {
+  return [...Map.groupBy(entries, ({ name }) => name).values()].map((ofType) => {
     const ids = ofType.map(({ id }) => id).sort();
     const newestFirst = ids.slice(oldestMax).reverse();
     const others = spreadOver(newestFirst, oldestMax, sampleIteration(store));
@@ -157,7 +156,7 @@ function sampleIdsByType(store: Store, entries: readonly IndexedRetry[]): string
 
 function coverageOf(entries: readonly IndexedRetry[], sampled: ReadonlySet<string>) {
   return new Map(
-    [...groupBy(entries, ({ name }) => name)].map(([name, ofType]) => {
+    [...Map.groupBy(entries, ({ name }) => name)].map(([name, ofType]) => {
       const read = ofType.filter(({ id }) => sampled.has(id)).length;
       return [name, { read, unread: ofType.length - read }];
     }),

@@ -6,7 +6,6 @@
  * their time is up, which leaves its reads for other tasks.
  */
 import { interleave, spreadOver } from "../base/collections/fair-share.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import { allowanceOf } from "../broker/why/too-long.ts";
 import { SampleNote, sampleSize } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
@@ -50,7 +49,7 @@ export async function sampleRunning(
   );
   const inTimeIds = new Set(inTime.map(({ id }) => id));
   const possiblyLate = running.map(({ id }) => id).filter((id) => !inTimeIds.has(id));
-  const byType = groupBy(possiblyLate, (id) => recalled.get(id)?.spec.name ?? NEVER_READ);
+  const byType = Map.groupBy(possiblyLate, (id) => recalled.get(id)?.spec.name ?? NEVER_READ);
   const candidates = interleave(byType.values());
   const oldestMax = sampleSize(store, OLDEST_MAX);
   const others = spreadOver(candidates.slice(oldestMax), sampleSize(store, OTHERS_MAX));

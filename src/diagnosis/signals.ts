@@ -1,4 +1,3 @@
-import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { aboutTask, withoutStep, withRemedy } from "../broker/why/reason.ts";
 import { whyUnread } from "../broker/why/why-unread.ts";
@@ -21,7 +20,7 @@ export async function checkUnreadSignals({ store }: CheckContext): Promise<Findi
     const task = await readOutline(store, key.slice(UNREAD_RANGE.start.length));
     return task ? (await whyUnread(store, task)).map((reason) => ({ task, reason })) : [];
   });
-  return [...groupBy(found.flat(), ({ task }) => task.spec.name)].flatMap(([name, ofType]) => {
+  return [...Map.groupBy(found.flat(), ({ task }) => task.spec.name)].flatMap(([name, ofType]) => {
     if (!ofType[0]) return [];
     const { task, reason } = ofType[0];
     const tasks = `${more ? "at least " : ""}${counted(ofType.length, `${name} task`)}`;

@@ -1,5 +1,4 @@
 /** The traits of findings: labels by which `causes.ts` links a finding to its cause. */
-import { groupBy } from "../base/collections/group-by.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { failureSummary, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
@@ -34,7 +33,7 @@ export function locationTraits({ name, queue, state, worker }: TaskView): Trait[
 
 /** What more than half of these tasks share about their last failures. */
 export function failureTraits(tasks: readonly TaskView[]): Trait[] {
-  const groups = [...groupBy(tasks.flatMap(traitsOfFailure), (trait) => trait).values()];
+  const groups = [...Map.groupBy(tasks.flatMap(traitsOfFailure), (trait) => trait).values()];
   return groups.flatMap((same) => (2 * same.length > tasks.length ? same.slice(0, 1) : []));
 }
 

@@ -7,7 +7,6 @@
  * progress.
  */
 
-import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { canRun } from "../base/values/canvas-names.ts";
@@ -53,7 +52,7 @@ export async function checkUnknownTypes(
     const missing = task && missingWhenDue(workers, task);
     return missing && !mayBeDeploying(workers, task, now) ? { task, missing } : [];
   });
-  const byType = groupBy(unrunnable, ({ task }) => task.spec.name);
+  const byType = Map.groupBy(unrunnable, ({ task }) => task.spec.name);
   return [...byType.values()].flatMap((ofType) => findingOf(ofType, sample.more) ?? []);
 }
 

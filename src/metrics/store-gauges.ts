@@ -10,7 +10,6 @@
 import type { App } from "../app/app.ts";
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { SparingReader } from "../base/async/sparing-reader.ts";
-import { groupBy } from "../base/collections/group-by.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { leadsHere } from "../beat/beat-view.ts";
@@ -73,7 +72,7 @@ export class StoreGauges {
       level,
       queue,
     ]);
-    const groups = [...groupBy(labels, (each) => each.join()).values()];
+    const groups = [...Map.groupBy(labels, (each) => each.join()).values()];
     const series = groups.map((own) => ({ labels: own[0] ?? [], value: own.length }));
     return [{ name: "etask_findings", series }];
   }

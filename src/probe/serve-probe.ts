@@ -8,7 +8,6 @@
 
 import type { Worker as Thread } from "node:worker_threads";
 import type { App } from "../app/app.ts";
-import { createDeferred } from "../base/async/deferred.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { addressText } from "../base/text/address-text.ts";
 import { startThread } from "../base/thread.ts";
@@ -73,7 +72,7 @@ export async function serveProbe(app: App, address: ProbeAddress): Promise<Probe
   const thread = startThread("probe/probe-thread", { host, port });
   const replaced = () => thread.postMessage({ replaced: true } satisfies ProbeReply);
   const answers = new Answers(app, systemClock, replaced);
-  const listening = createDeferred<number>();
+  const listening = Promise.withResolvers<number>();
   thread.on("message", (question: ProbeQuestion) => {
     if ("listening" in question) listening.resolve(question.listening);
     else if ("failed" in question) listening.reject(notListening(host, port, question.failed));
@@ -85,7 +84,7 @@ export async function serveProbe(app: App, address: ProbeAddress): Promise<Probe
     }
   });
   thread.once("error", listening.reject);
-  const ended = createDeferred<void>();
+  const ended = Promise.withResolvers<void>();
   thread.once("exit", () => ended.resolve());
   let stopped: Promise<void> | undefined;
   const stop = () => {

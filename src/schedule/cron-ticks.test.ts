@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../test/support/extent.ts";
 import { type CronPattern, parseCron } from "./cron.ts";
@@ -27,7 +27,7 @@ function ticks(
 ): string[] {
   const found: string[] = [];
   const pattern = parseCron(expression);
-  for (let after = Date.parse(from) - 1; ; ) {
+  for (let after = Date.parse(from) - 1; ;) {
     const tick = nextCronTick(pattern, zoneNamed(zone), dst, after);
     if (tick === undefined || tick >= Date.parse(to)) return found;
     found.push(new Date(tick).toISOString().slice(0, 16));
@@ -175,7 +175,7 @@ function compareWithBrute(
   const pattern = parseCron(text);
   const expected = bruteTicks(pattern, zone, dst, from, end);
   const actual: number[] = [];
-  for (let after = from - 1; ; ) {
+  for (let after = from - 1; ;) {
     const tick = nextCronTick(pattern, zone, dst, after);
     if (tick === undefined || tick >= end) break;
     if (tick <= after) throw new Error(`${tick} does not come after ${after}`);
@@ -186,8 +186,8 @@ function compareWithBrute(
   expect(show(actual), `${text} in ${zoneName}`).toEqual(show(expected));
 }
 
-test("in every zone of the database no tick is missed, invented or repeated", () => {
-  const sample = fc.sample(fc.tuple(expression, fc.constantFrom(...POLICIES)), {
+test("in every zone of the database no tick is missed, invented or repeated", async () => {
+  const sample = await fc.sample(fc.tuple(expression, fc.constantFrom(...POLICIES)), {
     numRuns: ZONES.length,
     seed: 13,
   });
@@ -201,11 +201,11 @@ test("in every zone of the database no tick is missed, invented or repeated", ()
   }
 });
 
-test("schedules: any expression, zone, policy and moment agrees with a scan of the minutes", () => {
+test("schedules: any expression, zone, policy and moment agrees with a scan of the minutes", async () => {
   const odd = ["Australia/Lord_Howe", "Antarctica/Troll", "Africa/Casablanca", "Asia/Gaza"];
   const zone = fc.oneof(fc.constantFrom(...odd), fc.constantFrom(...ZONES));
   const moment = fc.integer({ min: FIRST_DAY / MINUTE, max: LAST_DAY / MINUTE });
-  fc.assert(
+  await fc.assert(
     fc.property(
       zone,
       expression,
@@ -225,8 +225,8 @@ test("schedules: any expression, zone, policy and moment agrees with a scan of t
   );
 });
 
-test("schedules: a wall-clock time that a zone never repeats runs once a day, every day", () => {
-  fc.assert(
+test("schedules: a wall-clock time that a zone never repeats runs once a day, every day", async () => {
+  await fc.assert(
     fc.property(fc.constantFrom(...ZONES), fc.integer({ min: 2007, max: 2036 }), (name, year) => {
       const pattern = parseCron("0 12 * * *");
       const zone = zoneNamed(name);

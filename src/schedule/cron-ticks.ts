@@ -36,7 +36,7 @@ export function nextCronTick(
   dst: DstRecord,
   after: number,
 ): number | undefined {
-  for (let from = after + 1; from <= INSTANT_MS_MAX; ) {
+  for (let from = after + 1; from <= INSTANT_MS_MAX;) {
     const stretch = zone.stretchAt(from);
     const ticks = [
       plainTick(pattern, stretch, dst, from),

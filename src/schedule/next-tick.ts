@@ -31,7 +31,7 @@ export function nextUnhandledTick(
   { definition, early = [] }: WithTiming,
   after: number,
 ): number | undefined {
-  for (let last = after; ; ) {
+  for (let last = after; ;) {
     const tick = nextTick(definition.rhythm, last);
     const handled = early.find(([from, to]) => tick !== undefined && from <= tick && tick <= to);
     if (!handled) return tick;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { lastTickUpTo, nextTick, nextTicks, type TimingRecord, ticksFrom } from "./timing.ts";
 
@@ -38,7 +38,7 @@ test("rhythm: ticksFrom lists what lies in between, with the first and without t
   expect(ticksFrom({ everyMs: 10 }, 20, 50, 2)).toEqual([20, 30]);
 });
 
-test("rhythm: the last instant up to now is the one that counting would find", () => {
+test("rhythm: the last instant up to now is the one that counting would find", async () => {
   const rhythm = fc.oneof(
     fc.integer({ min: 1_000, max: 10_000_000 }).map((everyMs): TimingRecord => ({ everyMs })),
     fc.constantFrom("* * * * *", "0 */3 * * *", "30 2 * * *", "*/10 1-4 * * MON", "0 0 L * *").map(
@@ -50,7 +50,7 @@ test("rhythm: the last instant up to now is the one that counting would find", (
     ),
   );
   const instant = fc.integer({ min: Date.UTC(2020, 0, 1), max: Date.UTC(2035, 0, 1) });
-  fc.assert(
+  await fc.assert(
     fc.property(rhythm, instant, fc.integer({ min: 0, max: 864_000_000 }), (each, after, ms) => {
       const first = nextTick(each, after);
       if (first === undefined) return;

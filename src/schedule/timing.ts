@@ -38,7 +38,7 @@ function unboundedTick(timing: TimingRecord, after: number): number | undefined 
 /** Up to `count` ticks after `after`, in order. */
 export function nextTicks(timing: TimingRecord, after: number, count: number): number[] {
   const ticks: number[] = [];
-  for (let last = after; ticks.length < count; ) {
+  for (let last = after; ticks.length < count;) {
     const tick = nextTick(timing, last);
     if (tick === undefined) break;
     ticks.push(tick);

@@ -15,7 +15,6 @@
  * To avoid a deadlock, an item must not wait for a read that a later item makes through its view.
  * Data that items share must be read from the store itself.
  */
-import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { PAGE_BYTES } from "./limits.ts";
 import { PassingStore } from "./passing-store.ts";
 import { type KeyRange, sizeOf } from "./range.ts";
@@ -84,7 +83,7 @@ async function* batchesOf<In, Out>(
   let batch: Out[] = [];
   let bytes = 0;
   try {
-    for (let next = 0; ; ) {
+    for (let next = 0; ;) {
       for (; next < items.length && underWay.length < atOnce; next += 1) begin(items[next] as In);
       const first = underWay.shift();
       if (!first) break;
@@ -107,7 +106,7 @@ class ReadQuota {
   bytes = 0;
   /** The most for one read; `undefined` once the item is the first. */
   share: number | undefined;
-  #becameFirst: Deferred<void> | undefined;
+  #becameFirst: PromiseWithResolvers<void> | undefined;
   #isCancelled = false;
 
   constructor(share: number | undefined) {
@@ -128,7 +127,7 @@ class ReadQuota {
 
   /** Resolves when the item is the first. */
   async wait(): Promise<void> {
-    this.#becameFirst ??= createDeferred();
+    this.#becameFirst ??= Promise.withResolvers();
     if (this.share !== undefined) await this.#becameFirst.promise;
     if (this.#isCancelled) throw new Error("The operation has ended before this read.");
   }

@@ -17,7 +17,7 @@ export async function deleteRange(
   guards: readonly Guard[] = [],
   source: RangeSource = store,
 ): Promise<void> {
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await source.range(range, { keysOnly: true });
     const keys = page.entries.map(({ key }) => key);
     const parts: Part[] = [];

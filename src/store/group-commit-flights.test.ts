@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { createGroupCommitStore } from "./group-commit-store.ts";
 import { COMMIT_PARTS_MAX } from "./limits.ts";
@@ -10,7 +9,7 @@ import { PassingStore } from "./passing-store.ts";
 /** Records the number of parts of each commit, and holds back all answers until told otherwise. */
 class SlowStore extends PassingStore {
   readonly sent: number[] = [];
-  readonly gate = createDeferred<void>();
+  readonly gate = Promise.withResolvers<void>();
 
   override async commit(parts: readonly Part[]) {
     this.sent.push(parts.length);

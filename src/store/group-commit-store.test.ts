@@ -1,7 +1,6 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../test/support/extent.ts";
-import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { createGroupCommitStore, QUEUED_MS_MAX, WAITING_PARTS_MAX } from "./group-commit-store.ts";
 import { COMMIT_PARTS_MAX } from "./limits.ts";
@@ -23,7 +22,7 @@ const keysOf = (parts: readonly Part[]) =>
 /** A memory store that records commits and answers them when the test says so. */
 class GatedStore {
   readonly sent: (readonly Part[])[] = [];
-  readonly gates: Deferred<void>[] = [];
+  readonly gates: PromiseWithResolvers<void>[] = [];
   open = true;
   inFlight = 0;
   inFlightMax = 0;
@@ -47,7 +46,7 @@ class GatedStore {
     this.inFlightMax = Math.max(this.inFlightMax, this.inFlight);
     try {
       if (!this.open) {
-        const gate = createDeferred<void>();
+        const gate = Promise.withResolvers<void>();
         this.gates.push(gate);
         await gate.promise;
       }
@@ -360,9 +359,13 @@ test("group commit: results are those of the calls made one by one as they arriv
   tags: "long",
 }, async () => {
   const bursts = fc.array(fc.array(call, { minLength: 1, maxLength: 8 }), { maxLength: 6 });
-  const scenario = fc.tuple(bursts, fc.integer({ min: 1, max: 4 }), fc.infiniteStream(fc.nat(3)));
+  const scenario = fc.tuple(
+    bursts,
+    fc.integer({ min: 1, max: 4 }),
+    fc.iterator(fc.nat(3), { minLength: Infinity }),
+  );
   await fc.assert(
-    fc.asyncProperty(scenario, async ([turns, flightsMax, delays]) => {
+    fc.property(scenario, async ([turns, flightsMax, delays]) => {
       const { gated, store } = setup({ open: false, flightsMax });
       const answers = answerLater(gated, delays);
       const calls: Promise<PartResult[]>[] = [];

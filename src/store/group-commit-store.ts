@@ -5,7 +5,6 @@
  * A *call* is one caller's `commit(parts)`. A *flight* is one merged commit that has been sent to
  * the store below and awaits its answer.
  */
-import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { CallerContext, onBehalfOf } from "../base/events/caller-context.ts";
 import { outside } from "../base/events/outside.ts";
@@ -126,7 +125,7 @@ class GroupCommitStore extends PassingStore {
   #flushDue = false;
   #closing: Promise<void> | undefined;
   /** Set by `close`; resolves when no call is queued or in flight. */
-  #drained: Deferred<void> | undefined;
+  #drained: PromiseWithResolvers<void> | undefined;
 
   constructor(store: Store, options: GroupCommitOptions) {
     super(store);
@@ -289,7 +288,7 @@ class GroupCommitStore extends PassingStore {
 
   async #drain(): Promise<void> {
     if (!this.#idle()) {
-      this.#drained = createDeferred();
+      this.#drained = Promise.withResolvers();
       await this.#drained.promise;
     }
     await this.below.close();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { KeyLocks, type OwnerLocks } from "./key-locks.ts";
 import { del, keyPresent, type Part } from "./part.ts";
@@ -56,9 +56,9 @@ const wish = fc.record({ reads: names, writes: names }).filter(({ writes }) => w
 
 // The definition, checked the slow way: an owner has its locks when no earlier owner that is still
 // active conflicts with it.
-test("key locks: owners get their locks exactly when nobody before them is in conflict", () => {
+test("key locks: owners get their locks exactly when nobody before them is in conflict", async () => {
   const step = fc.oneof(wish, fc.nat(20));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const keys = new KeyLocks<Wish>();
       const present: { readonly owner: Wish; readonly locks: OwnerLocks<Wish> }[] = [];

@@ -20,7 +20,7 @@ function openStore(keys: readonly string[]) {
 /** All pages of a range, in order. */
 async function pagesOf(source: RangeSource, range: KeyRange, limit: number): Promise<RangePage[]> {
   const pages: RangePage[] = [];
-  for (let { start } = range; ; ) {
+  for (let { start } = range; ;) {
     const page = await source.range({ start, end: range.end }, { limit });
     pages.push(page);
     if (!page.more) return pages;

@@ -69,7 +69,7 @@ export async function* pagesOf(
   { start, end }: KeyRange,
   options?: RangeOptions,
 ): AsyncGenerator<RangePage, void> {
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const page = await source.range({ start: from, end }, options);
     yield page;
     const last = page.entries.at(-1);
@@ -85,7 +85,7 @@ export async function firstOfEach(
   countMax: number,
 ): Promise<Entry[]> {
   const found: Entry[] = [];
-  for (let from = start; found.length < countMax && from < end; ) {
+  for (let from = start; found.length < countMax && from < end;) {
     const [entry] = (await source.range({ start: from, end }, { limit: 1, keysOnly: true }))
       .entries;
     if (!entry) break;

@@ -1,8 +1,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../test/support/extent.ts";
-import { createDeferred } from "../base/async/deferred.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { openMemoryStore } from "./memory/index.ts";
@@ -264,7 +263,7 @@ test.each<[Fate, string]>([
   ["not sent", "no"],
 ])("resolving: close during the pause after '%s' says applied: %s", async (fate, applied) => {
   const { store } = createFatefulStore(() => fate);
-  const asleep = createDeferred<void>();
+  const asleep = Promise.withResolvers<void>();
   const clock: Clock = {
     ...systemClock,
     sleep: (ms, signal) => {
@@ -297,10 +296,10 @@ test("resolving: with 30 % of answers lost, nobody falsely believes to own a key
     workers: fc.integer({ min: 1, max: 5 }),
     keys: fc.integer({ min: 1, max: 4 }),
     budgetMs: fc.constantFrom(0, 200, 10_000),
-    stream: fc.infiniteStream(fates),
+    stream: fc.iterator(fates, { minLength: Infinity }),
   });
   await fc.assert(
-    fc.asyncProperty(scenario, async ({ workers, keys, budgetMs, stream }) => {
+    fc.property(scenario, async ({ workers, keys, budgetMs, stream }) => {
       const { memory, store } = createFatefulStore(() => stream.next().value ?? "answered");
       const { clock } = createLeapingClock();
       const resolving = createResolvingStore(store, { clock, random: systemRandom, budgetMs });

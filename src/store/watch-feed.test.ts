@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { WatchBatch, WatchEvent } from "./store.ts";
 import { BUFFER_BYTES_MAX, BUFFER_EVENTS_MAX, WatchFeed } from "./watch-feed.ts";
@@ -23,11 +23,11 @@ const histories = fc
   );
 
 describe("feed", () => {
-  test("however messages and streams are split, each revision comes once and completely", () => {
+  test("however messages and streams are split, each revision comes once and completely", async () => {
     const steps = fc.array(fc.record({ length: fc.nat(9), breaks: fc.boolean() }), {
       minLength: 1,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(histories, steps, (history, plan) => {
         const feed = new WatchFeed(10);
         const batches: WatchBatch[] = [];

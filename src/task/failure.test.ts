@@ -1,5 +1,5 @@
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { WaitTimeoutError } from "../base/errors.ts";
 import { NotJsonError } from "../base/values/payload.ts";
@@ -66,8 +66,8 @@ test.each(hostile)("failure: %s becomes data that the store can hold", (_what, t
   expect(isPermanentEtaskError(thrown)).toBe(false);
 });
 
-test("failure: anything at all becomes data", () => {
-  fc.assert(
+test("failure: anything at all becomes data", async () => {
+  await fc.assert(
     fc.property(fc.anything({ withNullPrototype: true, withBigInt: true }), (thrown) => {
       const { name, message } = failureOf(thrown);
       expect([typeof name, typeof message]).toEqual(["string", "string"]);

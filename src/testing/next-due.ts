@@ -58,7 +58,7 @@ async function nextDeadline(app: App, now: number, until: number): Promise<numbe
 
 async function nextScheduleRun(app: App, now: number): Promise<number | undefined> {
   let next: number | undefined;
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const page = await app.schedules.list(cursor === undefined ? {} : { cursor });
     for (const { nextRun } of page.items) {
       const at = nextRun?.getTime() ?? now;

@@ -87,7 +87,7 @@ export class TimeSkipper {
     promise.then(settle, settle);
     return this.#exclusively(async () => {
       const end = this.#clock.now() + ms;
-      for (let leapMs = FIRST_LEAP_MS; (await this.#settleBefore(end)) && !settled; ) {
+      for (let leapMs = FIRST_LEAP_MS; (await this.#settleBefore(end)) && !settled;) {
         if (await this.#isBusy()) {
           await this.#advanceToNextTimer(end);
           continue;

@@ -1,4 +1,3 @@
-import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { type BatchContext, batched } from "../../src/task/define/batch.ts";
 import type { BatchOptions } from "../../src/task/define/batch-limits.ts";
 import type { BaseTask, TaskDefinition } from "../../src/task/define/task.ts";
@@ -7,7 +6,7 @@ import type { BaseTask, TaskDefinition } from "../../src/task/define/task.ts";
 export interface BatchCall {
   readonly inputs: readonly number[];
   readonly ctx: BatchContext;
-  readonly end: Deferred<unknown[]>;
+  readonly end: PromiseWithResolvers<unknown[]>;
 }
 
 /** A batched task whose calls the test ends. */
@@ -20,7 +19,7 @@ export function defineHeldBatch(
     { name: "row", ...definition },
     options,
     (inputs, ctx) => {
-      const end = createDeferred<unknown[]>();
+      const end = Promise.withResolvers<unknown[]>();
       calls.push({ inputs, ctx, end });
       return end.promise;
     },

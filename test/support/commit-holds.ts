@@ -1,4 +1,3 @@
-import { createDeferred } from "../../src/base/async/deferred.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
 
@@ -18,7 +17,7 @@ interface Waiting {
 
 interface Hold {
   readonly matches: PartMatcher;
-  readonly released: ReturnType<typeof createDeferred<void>>;
+  readonly released: ReturnType<typeof Promise.withResolvers<void>>;
   answer?: Promise<unknown>;
 }
 
@@ -60,7 +59,7 @@ export class CommitHolds {
   }
 
   async hold<T>(matches: PartMatcher, start?: () => T | Promise<T>): Promise<Held<T>> {
-    const hold: Hold = { matches, released: createDeferred<void>() };
+    const hold: Hold = { matches, released: Promise.withResolvers<void>() };
     this.#holds.push(hold);
     const outcome = Promise.resolve(start?.() as T);
     let hasFailed = false;

@@ -26,7 +26,7 @@ export function compiledProgram(source: URL): string {
     bundle: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     packages: "external",
     external: [...packageModules(), join(ROOT, "scripts", "*")],
     define: { "import.meta.url": JSON.stringify(source.href) },

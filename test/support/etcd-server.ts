@@ -8,7 +8,6 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { type EtcdPrograms, findEtcd, freePort } from "../../scripts/etcd.mjs";
-import { createDeferred } from "../../src/base/async/deferred.ts";
 import { CERTIFICATES, type Certificates } from "./certificates.ts";
 import { HANG_MS } from "./hang.ts";
 
@@ -253,7 +252,7 @@ class ServerProcess implements EtcdServer {
     const log = logs && createWriteStream(join(logs, `${this.#setup.name}.log`), { flags: "a" });
     if (log) child.stderr.pipe(log);
     const said: string[] = [];
-    const { promise, resolve, reject } = createDeferred<void>();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
     const timer = setTimeout(() => {
       reject(new Error(`etcd did not start within ${HANG_MS} ms:\n${said.join("\n")}`));
     }, HANG_MS);

@@ -1,5 +1,4 @@
 import { expect, vi } from "vitest";
-import { createDeferred } from "../../src/base/async/deferred.ts";
 import { createApp, defineTask } from "../../src/index.ts";
 import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { RECLAIMED_RANGE } from "../../src/task/keys/keyspace.ts";
@@ -36,7 +35,7 @@ function outlastLease(): Promise<void> {
 
 /** Checks that a handler and two methods with `atMostOnce` run through an outage, and succeed. */
 export async function expectToSurvive(store: string, outage: Outage): Promise<void> {
-  const end = createDeferred<string>();
+  const end = Promise.withResolvers<string>();
   const signals: AbortSignal[] = [];
   const work = (_: unknown, { signal }: { readonly signal: AbortSignal }) => {
     signals.push(signal);

@@ -5,7 +5,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { createDeferred } from "../../src/base/async/deferred.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -41,7 +40,7 @@ export class Program implements AsyncDisposable {
 
   /** The first line that matches, once it is there. Fails when the program ends without it. */
   async line(pattern: RegExp): Promise<RegExpExecArray> {
-    const found = createDeferred<RegExpExecArray>();
+    const found = Promise.withResolvers<RegExpExecArray>();
     const look = (line: string) => {
       const match = pattern.exec(line);
       if (match) found.resolve(match);

@@ -1,4 +1,3 @@
-import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { type BaseTask, defineTask, type TaskDefinition } from "../../src/task/define/task.ts";
 
@@ -6,7 +5,7 @@ import { type BaseTask, defineTask, type TaskDefinition } from "../../src/task/d
 export interface Call<In> {
   readonly input: In;
   readonly ctx: TaskContext;
-  readonly end: Deferred<unknown>;
+  readonly end: PromiseWithResolvers<unknown>;
 }
 
 /** A task whose handlers the test holds in its hand. */
@@ -31,7 +30,7 @@ export function defineHeldTask<In = void>(
     name,
     ...options,
     run: async (input, ctx) => {
-      const end = createDeferred<unknown>();
+      const end = Promise.withResolvers<unknown>();
       running += 1;
       runningMax = Math.max(running, runningMax);
       calls.push({ input, ctx, end });

@@ -61,7 +61,7 @@ export function createWorld(
   const refusals: Error[] = [];
   const until = async (holds: () => boolean | Promise<boolean>) => {
     await clock.settle();
-    for (let ms = 0; !(await holds()); ) {
+    for (let ms = 0; !(await holds());) {
       const step = Math.max(1, Math.min(clock.untilNextTimer() ?? 100, 1_000));
       ms += step;
       if (ms > DRIVE_MS_MAX) throw new Error("It did not come to pass within an hour.");

@@ -17,7 +17,6 @@
 
 import { Breather } from "../../base/async/breather.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { durationMs } from "../../base/time/duration.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
@@ -375,7 +374,7 @@ class Erasure {
 
   /** The RPC calls that agents have accepted, by task id. */
   async #calls(): Promise<Calls> {
-    return groupBy(await listAcceptances(this.#store), ({ id }) => id);
+    return Map.groupBy(await listAcceptances(this.#store), ({ id }) => id);
   }
 
   /**

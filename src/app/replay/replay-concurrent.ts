@@ -7,7 +7,6 @@
  * within a memory limit.
  */
 
-import { createDeferred } from "../../base/async/deferred.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 
 /** The number of active replays. */
@@ -27,7 +26,7 @@ export async function replayConcurrent(
   let idleBytes = 0;
   // Starts a replay. The returned promise frees the slot: when the replay ends, or becomes idle.
   const begin = (id: string) => {
-    const idle = createDeferred<void>();
+    const idle = Promise.withResolvers<void>();
     let ownBytes = 0;
     const onIdle = (bytes: number) => {
       if (ownBytes > 0 || idleBytes + bytes > IDLE_BYTES_MAX) return;

@@ -39,7 +39,7 @@ export function queueOfRequest({ task, options }: Partial<RequestRecord>): unkno
  */
 export async function* taskPages(store: Store): AsyncGenerator<StoredTask[], void> {
   const reader = new PageReader(store);
-  for (let rest: KeyRange | undefined = tasksRange(""); rest; ) {
+  for (let rest: KeyRange | undefined = tasksRange(""); rest;) {
     const page: TasksRead = await readTasks(reader, rest);
     yield page.groups.flatMap(
       ({ id, entries }) => joinRecords(id, entries, page.revision).task ?? [],

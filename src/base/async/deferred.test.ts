@@ -1,8 +1,7 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "./deferred.ts";
 
 test("deferred: resolves from outside, and only once", async () => {
-  const deferred = createDeferred<number>();
+  const deferred = Promise.withResolvers<number>();
   deferred.resolve(1);
   deferred.resolve(2);
   deferred.reject(new Error("late"));
@@ -10,7 +9,7 @@ test("deferred: resolves from outside, and only once", async () => {
 });
 
 test("deferred: rejects from outside", async () => {
-  const deferred = createDeferred<number>();
+  const deferred = Promise.withResolvers<number>();
   const reason = new Error("no");
   deferred.reject(reason);
   await expect(deferred.promise).rejects.toBe(reason);

@@ -1,9 +1,7 @@
-import { createDeferred, type Deferred } from "./deferred.ts";
-
 /** Counts calls in progress, so that a shutdown can wait for them. */
 export class PendingCalls {
   #count = 0;
-  #drained: Deferred<void> | undefined;
+  #drained: PromiseWithResolvers<void> | undefined;
 
   /** Counts one call, until {@link end}. Cheaper than {@link track} in an async function. */
   begin(): void {
@@ -26,7 +24,7 @@ export class PendingCalls {
   /** Resolves when no call is in progress; `undefined` if there is none now. */
   drained(): Promise<void> | undefined {
     if (this.#count === 0) return undefined;
-    this.#drained ??= createDeferred();
+    this.#drained ??= Promise.withResolvers();
     return this.#drained.promise;
   }
 }

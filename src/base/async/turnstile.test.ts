@@ -1,10 +1,9 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "./deferred.ts";
 import { Turnstile } from "./turnstile.ts";
 
 test("turnstile: the number of concurrent acts is limited, and they run in call order", async () => {
   const turnstile = new Turnstile(3);
-  const acts = Array.from({ length: 10 }, () => createDeferred<void>());
+  const acts = Array.from({ length: 10 }, () => Promise.withResolvers<void>());
   const begun: number[] = [];
   const passing = acts.map(({ promise }, index) =>
     turnstile.pass(async () => {

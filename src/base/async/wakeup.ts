@@ -1,6 +1,5 @@
 import type { Clock } from "../time/clock.ts";
 import { onAbort } from "./aborted.ts";
-import { createDeferred, type Deferred } from "./deferred.ts";
 
 /**
  * Wakes one sleeping loop. If the loop is not waiting, `wake()` is remembered for its next wait;
@@ -8,7 +7,7 @@ import { createDeferred, type Deferred } from "./deferred.ts";
  */
 export class Wakeup {
   #isWoken = false;
-  #waiting: Deferred<void> | undefined;
+  #waiting: PromiseWithResolvers<void> | undefined;
 
   /** Wakes the loop, now or at its next wait. */
   wake(): void {
@@ -26,7 +25,7 @@ export class Wakeup {
       this.#isWoken = false;
       return;
     }
-    const waiting = createDeferred<void>();
+    const waiting = Promise.withResolvers<void>();
     this.#waiting = waiting;
     const forget = signal && onAbort(signal, () => waiting.resolve());
     await waiting.promise;

@@ -1,6 +1,5 @@
 import type { Clock } from "../time/clock.ts";
 import { onAbort } from "./aborted.ts";
-import { createDeferred } from "./deferred.ts";
 
 const SETTLED = "settled";
 
@@ -22,7 +21,7 @@ export async function within<T>(
   promise: Promise<T>,
   { ms, clock, signals = [] }: Bounds,
 ): Promise<T | undefined> {
-  const limit = createDeferred<undefined>();
+  const limit = Promise.withResolvers<undefined>();
   const end = () => limit.resolve(undefined);
   const settled = ms === undefined ? undefined : new AbortController();
   // A sleep keeps the process alive, as callers expect while they await this.

@@ -1,5 +1,3 @@
-import { groupBy } from "./group-by.ts";
-
 /** An item, and those that follow from it. */
 export interface CauseGroup<Item> {
   readonly cause: Item;
@@ -44,7 +42,7 @@ export function byIncident<Item extends { readonly causedBy?: string | undefined
 ): IncidentGroup<Item>[] {
   const consequencesOf = new Map(byCause(items, keyOf).map((of) => [of.cause, of.consequences]));
   const joined = (some: Iterable<Item>) =>
-    [...groupBy(some, (item) => kindOf(item) ?? item).values()] as [Item, ...Item[]][];
+    [...Map.groupBy(some, (item) => kindOf(item) ?? item).values()] as [Item, ...Item[]][];
   const groups = joined(consequencesOf.keys()).map((alike) => {
     return { alike, consequences: joined(alike.flatMap((item) => consequencesOf.get(item) ?? [])) };
   });

@@ -1,9 +1,9 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { LinkedList } from "./linked-list.ts";
 
-test("linked list: it has what a Set has, in the same order, whatever is removed how often", () => {
-  fc.assert(
+test("linked list: it has what a Set has, in the same order, whatever is removed how often", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat()), { maxLength: 60 }), (moves) => {
       const list = new LinkedList<number>();
       const set = new Set<number>();

@@ -12,7 +12,7 @@ export class CallerContext {
   get hasValues(): boolean {
     const values = contextKeysOf(this.#scope).flatMap((key) => {
       const kept: unknown = Reflect.get(this.#scope, key);
-      // From Node 24 on, one map has all values. A finished `run` leaves `undefined` in it.
+      // In a frame, one map has all values. A finished `run` leaves `undefined` in it.
       const isFrame = key.description === "context_frame" && kept !== undefined;
       return isFrame ? [...(kept as Map<unknown, unknown>).values()] : [kept];
     });

@@ -9,10 +9,8 @@ import { LOG_LINES } from "./event-texts.ts";
 import { outside } from "./outside.ts";
 
 /**
- * The channels of all events (`LOG_LINES` has a key for each), referenced for the life of the
- * process. That avoids a bug of Node 20: it garbage-collects an unreferenced channel after its last
- * subscriber leaves, and the finalizer then removes the channel by name, even if a new subscriber
- * has created another one with that name meanwhile.
+ * The channels of all events (`LOG_LINES` has a key for each). Node holds a channel only weakly, so
+ * they are referenced here for the life of the process.
  */
 const CHANNELS: ReadonlyMap<string, Channel> = new Map(
   Object.keys(LOG_LINES).map((name) => [name, channel(name)]),

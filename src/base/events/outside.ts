@@ -1,5 +1,9 @@
 import { AsyncResource } from "node:async_hooks";
+import { requireCurrentNode } from "../process/node-version.ts";
 import { type Clock, isSystemClock, realAs } from "../time/clock.ts";
+
+// Every program that uses a store loads this file, which relies on how Node keeps async contexts.
+requireCurrentNode();
 
 /** A scope in which every `AsyncLocalStorage` is empty. */
 const EMPTY = emptied(new AsyncResource("etask", { requireManualDestroy: true }));
@@ -12,8 +16,7 @@ EMPTY.emitDestroy();
  * sees the user or the transaction of the request or task that happened to trigger it.
  */
 export function outside<Out>(action: () => Out): Out {
-  // Each call has its own scope, because before Node 24 `enterWith` changes the current one.
-  return EMPTY.runInAsyncScope(() => new AsyncResource("etask").runInAsyncScope(action));
+  return EMPTY.runInAsyncScope(action);
 }
 
 /**
@@ -38,6 +41,7 @@ function emptied(resource: AsyncResource): AsyncResource {
 /** The properties in which Node keeps the context of a resource. Other runtimes may have none. */
 export function contextKeysOf(resource: AsyncResource): symbol[] {
   const keys = Object.getOwnPropertySymbols(resource);
+  // The first is that of `--no-async-context-frame`.
   return keys.filter(({ description = "" }) =>
     /^(kResourceStore|context_frame)$/.test(description),
   );

@@ -9,7 +9,7 @@ export type Chunks = AsyncIterator<Uint8Array>;
  */
 export async function readBeyond(chunks: Chunks, bytesMax: number): Promise<Buffer> {
   const parts: Uint8Array[] = [];
-  for (let bytes = 0; bytes <= bytesMax; ) {
+  for (let bytes = 0; bytes <= bytesMax;) {
     const { done, value } = await chunks.next();
     if (done) break;
     parts.push(value);

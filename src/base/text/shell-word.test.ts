@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { printable } from "./printable.ts";
 import { shellOption, shellWord } from "./shell-word.ts";
@@ -29,8 +29,8 @@ function pass(shell: string, words: readonly string[]) {
   return spawnSync(shell, [], { input, encoding: "utf8" });
 }
 
-test.each(SHELLS)("shell words: %s reads any printed word back unchanged", (shell) => {
-  const texts = [...KNOWN, ...fc.sample(anyText, 150)];
+test.each(SHELLS)("shell words: %s reads any printed word back unchanged", async (shell) => {
+  const texts = [...KNOWN, ...(await fc.sample(anyText, { numRuns: 150 }))];
   const words = texts.map(shellWord);
   expect(words.map((word) => printable(word))).toEqual(words);
   const { stdout, stderr } = pass(shell, words);

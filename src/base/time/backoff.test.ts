@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { backoffMs } from "./backoff.ts";
 
@@ -11,8 +11,8 @@ test("backoff: the ceiling doubles from the first pause up to the maximum", () =
   expect(ceilings).toEqual([50, 100, 200, 400, 800, 1_000, 1_000]);
 });
 
-test("backoff: a pause is between half of its ceiling and the ceiling", () => {
-  fc.assert(
+test("backoff: a pause is between half of its ceiling and the ceiling", async () => {
+  await fc.assert(
     fc.property(
       fc.nat(1_000),
       fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true }),

@@ -1,5 +1,4 @@
 import { expect, test, vi } from "vitest";
-import { createDeferred } from "../async/deferred.ts";
 import { systemClock } from "./clock.ts";
 
 test("clock: now is wall time and monotonic never goes back", () => {
@@ -30,7 +29,7 @@ test("clock: after calls once, unless it is cancelled first", async () => {
   const calls: string[] = [];
   const cancel = systemClock.after(1, () => calls.push("cancelled"));
   cancel();
-  const { promise, resolve } = createDeferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const cancelLate = systemClock.after(5, () => {
     calls.push("fired");
     resolve();
@@ -44,7 +43,7 @@ test("clock: after calls once, unless it is cancelled first", async () => {
 
 test("clock: the next turn comes after everything that is ready now", async () => {
   const order: string[] = [];
-  const turned = createDeferred<void>();
+  const turned = Promise.withResolvers<void>();
   systemClock.nextTurn(() => {
     order.push("turn");
     turned.resolve();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { durationMs } from "./duration.ts";
 
@@ -60,8 +60,8 @@ test("duration: a value outside of the bounds is refused, and one at a bound is 
   }
 });
 
-test("duration: a number of milliseconds and its text mean the same", () => {
-  fc.assert(
+test("duration: a number of milliseconds and its text mean the same", async () => {
+  await fc.assert(
     fc.property(fc.nat(2_000_000_000), (ms) => {
       expect(read(`${ms}ms`)).toBe(read(ms));
     }),

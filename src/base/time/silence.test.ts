@@ -40,7 +40,7 @@ test("silence: an answer that arrived while the event loop was blocked counts", 
       resolve(String(bytes));
     });
     socket.write("question");
-    for (const end = performance.now() + 600; performance.now() < end; );
+    for (const end = performance.now() + 600; performance.now() < end;);
   });
   expect(heard).toBe("answer");
   socket.destroy();
@@ -54,7 +54,7 @@ test("silence: a process that is always busy notices it, too", { tags: "long" },
   });
   for (let times = 0; !over; times += 1) {
     expect(times).toBeLessThan(20);
-    for (const end = performance.now() + 300; performance.now() < end; );
+    for (const end = performance.now() + 300; performance.now() < end;);
     await new Promise((resolve) => setImmediate(resolve));
   }
 });

@@ -1,9 +1,9 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { decodeAnswer } from "./json.ts";
 import { replaceLargeNumbers } from "./large-numbers.ts";
 
-test("large numbers: in an answer they become text, digit by digit, and all else is unchanged", () => {
+test("large numbers: in an answer they become text, digit by digit, and all else is unchanged", async () => {
   const large = fc.bigInt({ min: 2n ** 53n, max: 2n ** 70n }).map((value) => String(value));
   const held = fc
     .double({ noNaN: true, noDefaultInfinity: true })
@@ -17,7 +17,7 @@ test("large numbers: in an answer they become text, digit by digit, and all else
     // Including text that looks like such a number.
     fc.oneof(small, large).map((value) => ({ written: JSON.stringify(value), read: value })),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part), fc.string(), (parts, key) => {
       const json = `{${JSON.stringify(`x${key}`)}: [${parts.map(({ written }) => written).join(" , ")}]}`;
       const read = parts.map(({ read }) => (Object.is(read, -0) ? 0 : read));

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { digestOf } from "./digest.ts";
 import { decodeJson, encodeJson } from "./json.ts";
@@ -16,7 +16,7 @@ const tooLarge = (message: RegExp) =>
     message: expect.stringMatching(message),
   });
 
-test("payload: every accepted value equals its stored form, as JSON.stringify writes it", () => {
+test("payload: every accepted value equals its stored form, as JSON.stringify writes it", async () => {
   const given = fc.letrec<{ value: unknown }>((tie) => ({
     value: fc.oneof(
       { maxDepth: 4 },
@@ -35,7 +35,7 @@ test("payload: every accepted value equals its stored form, as JSON.stringify wr
       ),
     ),
   })).value;
-  fc.assert(
+  await fc.assert(
     fc.property(given, (value) => {
       const copy = taken(value);
       expect(JSON.stringify(copy)).toBe(JSON.stringify(value));
@@ -49,10 +49,10 @@ test("payload: every accepted value equals its stored form, as JSON.stringify wr
   );
 });
 
-test("payload: is refused exactly when it has more bytes as JSON than are allowed", () => {
-  fc.assert(
+test("payload: is refused exactly when it has more bytes as JSON than are allowed", async () => {
+  await fc.assert(
     fc.property(
-      fc.jsonValue({ noUnicodeString: false }),
+      fc.jsonValue({ stringUnit: "binary" }),
       fc.integer({ min: 1, max: 200 }),
       (value, most) => {
         fc.pre(!JSON.stringify(value).includes("__proto__"));

@@ -97,7 +97,7 @@ class EnqueueList {
   /** Sends all tasks that are not confirmed, up to the first failure. */
   async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let sending: Promise<EnqueueFailure> | undefined;
-    for (let from = 0; from < this.#requests.length; ) {
+    for (let from = 0; from < this.#requests.length;) {
       const indexes: number[] = [];
       const specs: EncodedSpec[] = [];
       let bytes = 0;

@@ -12,7 +12,6 @@
  * much for one period, but never too little.
  */
 import { isDeepStrictEqual } from "node:util";
-import { createDeferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
@@ -65,7 +64,7 @@ export class BudgetWriter {
    * unavailable, and rejects if `giveUp` aborts meanwhile, or on a permanent error.
    */
   change<Answer>(limit: LimitRecord, change: BudgetChange<Answer>): Promise<Answer> {
-    const { promise, resolve, reject } = createDeferred<Answer>();
+    const { promise, resolve, reject } = Promise.withResolvers<Answer>();
     const semaphore = semaphoreOf(limit);
     const queue = this.#queues.get(semaphore) ?? [];
     queue.push({ change, resolve, reject });

@@ -12,7 +12,6 @@
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { spreadOver } from "../../base/collections/fair-share.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { afterKey, type KeyRange, prefixRange } from "../../store/range.ts";
 import { SampleNote, sampleIteration, sampleSize } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -64,7 +63,7 @@ export async function furtherSubqueues(
   queue: string,
   sampled: readonly LimitedSubqueue[],
 ): Promise<SampledSubqueue[]> {
-  const sets = [...groupBy(sampled, ({ range }) => limitNamesIn(range.start) ?? "")];
+  const sets = [...Map.groupBy(sampled, ({ range }) => limitNamesIn(range.start) ?? "")];
   const paused = await mapConcurrent(sets, ([, ofSet]) =>
     pausedIn(store, now, ofSet[0]?.limits ?? []),
   );
@@ -97,7 +96,7 @@ export async function readSubqueuesOfHolders(
     { limit: sampleSize(store, PERMITS_PAGE), keysOnly: true },
   );
   if (more) PERMIT_CURSOR.keep(store, afterKey(entries.at(-1)?.key ?? start), subject);
-  const permitsByKey = groupBy(entries, (permit) => parsePermitKey(permit.key)?.key ?? "");
+  const permitsByKey = Map.groupBy(entries, (permit) => parsePermitKey(permit.key)?.key ?? "");
   const takenAt = (key: string) =>
     Math.max(...(permitsByKey.get(key) ?? []).map(({ modRevision }) => modRevision));
   const keys = [...permitsByKey.keys()];

@@ -69,7 +69,7 @@ export async function* withFits(
 ): AsyncGenerator<readonly [StoredTask, BudgetFit], void> {
   const source = states[Symbol.asyncIterator]();
   try {
-    for (let next = await source.next(); !next.done; ) {
+    for (let next = await source.next(); !next.done;) {
       let fit = await budgetFit(store, next.value);
       yield [next.value, fit];
       const nextState = source.next();

@@ -9,7 +9,6 @@
  * it has become a rate limit while tasks wait (these keep their old kind).
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { usesSmallSamples } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { limitKeysIn, limitNamesIn } from "../../task/keys/limit-keys.ts";
@@ -124,7 +123,7 @@ async function hasTasksOfOlderKind(
     return settings?.kind === "starts" && !wasNeverRedefined;
   };
   const doubtful = subqueues.filter(({ limits }) => limits?.some(isRedefinedRate));
-  const sets = groupBy(doubtful, ({ range }) => limitNamesIn(range.start) ?? "");
+  const sets = Map.groupBy(doubtful, ({ range }) => limitNamesIn(range.start) ?? "");
   const found = await mapConcurrent([...sets.values()], async (ofSet) => {
     const oldest = ofSet.flatMap(({ heads }) => heads).reduce(olderOf);
     const limits = limitsIn(await store.get(oldest.key));

@@ -12,7 +12,6 @@
  * fullest buckets, where the long subqueues are, and numbers that rest on the sample are too low.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -172,7 +171,7 @@ async function readHeads(
 
 /** Groups consecutive entries by subqueue; if there are `more`, the last subqueue may go on. */
 function subqueuesIn(entries: readonly Entry[], more: boolean): SampledSubqueue[] {
-  const groups = [...groupBy(entries, ({ key }) => rangeOfOwnSubqueue(key).start).values()];
+  const groups = [...Map.groupBy(entries, ({ key }) => rangeOfOwnSubqueue(key).start).values()];
   return groups.map((heads, index) => {
     const range = rangeOfOwnSubqueue((heads[0] as Entry).key);
     return { range, heads, hasMore: more && index === groups.length - 1 };

@@ -40,7 +40,7 @@ export async function chargeTry(
   clock: Clock,
   leastMarginMs: number,
 ): Promise<TryCosts | undefined> {
-  for (let marginMs = leastMarginMs; ; ) {
+  for (let marginMs = leastMarginMs; ;) {
     const [costs, startedAt] = [reserve(), clock.now()];
     // Closing costs whose try has not begun refunds them.
     const refund = () => costs.close();

@@ -181,7 +181,7 @@ export async function prepareRemovalOfChildren(store: Store, id: string): Promis
 async function hasLastingEffect(store: Store, child: StoredTask, root: string): Promise<boolean> {
   const { spec, state } = child;
   if (!state || !hadAtMostOnce(spec, state) || !mayHaveWorked(state, true)) return false;
-  for (let id = child.id; id.length > root.length; ) {
+  for (let id = child.id; id.length > root.length;) {
     const parent = id.slice(0, id.lastIndexOf("/"));
     const key = recordKey(parent, attachedKey(id.slice(parent.length + 1), "undo"));
     const undo = await store.get(key);

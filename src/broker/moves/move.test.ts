@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createMemoryStorage, type MemoryStorage } from "../../store/memory/index.ts";
 import { keyAbsent, type Part } from "../../store/part.ts";
@@ -66,8 +66,8 @@ function taken(spec: SpecRecord): { readonly storage: MemoryStorage; readonly at
   return { storage, attempt };
 }
 
-test("move: a take leaves what a move to running would", () => {
-  fc.assert(
+test("move: a take leaves what a move to running would", async () => {
+  await fc.assert(
     fc.property(specs, (spec) => {
       const { storage, attempt } = taken(spec);
       const enqueue = enqueuePart(spec, encodeRecord(spec));
@@ -77,8 +77,8 @@ test("move: a take leaves what a move to running would", () => {
   );
 });
 
-test("move: an attempt that succeeded leaves what a move to its end would", () => {
-  fc.assert(
+test("move: an attempt that succeeded leaves what a move to its end would", async () => {
+  await fc.assert(
     fc.property(specs, fc.nat(3), fc.boolean(), (spec, earlier, logged) => {
       const { storage, attempt } = taken(spec);
       const state: RunningState = {

@@ -75,7 +75,7 @@ async function* workersUnder(
   { start, end }: KeyRange,
   workerOf: (key: string) => string | undefined,
 ): AsyncGenerator<string, void> {
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const page = await store.range({ start: from, end }, { limit: 1 });
     const [first] = page.entries;
     if (!first) return;

@@ -7,7 +7,6 @@
  * - Calls that were declared lost although their methods still run. The agent lists them in its own
  *   record, as `strays`.
  */
-import { groupBy } from "../../base/collections/group-by.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { agentKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -144,7 +143,10 @@ export async function readCallsOfNodes(
   const others = unrecorded.map(({ agent, id, at }) => ({ agent, id, at }));
   const lostCalls = [...live].flatMap(([agent, record]) => lostCallsOf(agent, record, accepted));
   const all = [...recorded, ...others, ...lostCalls].sort((a, b) => a.at - b.at);
-  return { calls: groupBy(all, ({ agent }) => agent), complete: running.size <= RUNNING_READS_MAX };
+  return {
+    calls: Map.groupBy(all, ({ agent }) => agent),
+    complete: running.size <= RUNNING_READS_MAX,
+  };
 }
 
 /** The calls that an agent says it still runs, although their records have ended or are gone. */

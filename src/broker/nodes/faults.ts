@@ -1,5 +1,4 @@
 /** Finds nodes whose agents run but are unhealthy: attempts fail there, or the agent restarts. */
-import { groupBy } from "../../base/collections/group-by.ts";
 import type { Store } from "../../store/store.ts";
 import { NODES_RANGE } from "../../task/keys/node-keys.ts";
 import { clustersSharing, outcomeRows, sumOfTallies } from "../../task/read/failure-clusters.ts";
@@ -40,7 +39,7 @@ export async function readNodeFaults(store: Store, now: number): Promise<NodeFau
  * `failures-on-node`), each with the type that fails most. The counts come from the live workers.
  */
 export async function readFailingNodes(store: Store): Promise<Map<string, NodeFailures>> {
-  const rowsByType = [...groupBy(outcomeRows(await readWorkers(store)), ({ name }) => name)];
+  const rowsByType = [...Map.groupBy(outcomeRows(await readWorkers(store)), ({ name }) => name)];
   const found = rowsByType.flatMap(([name, typeRows]) =>
     // Each cluster is a node (`subject`) that stands out, with its counts of outcomes (`rows`).
     clustersSharing("node", typeRows).map(({ subject, rows }) => {

@@ -8,7 +8,6 @@
  * the first tasks of each level. The periodic diagnosis (`usesSmallSamples`) gets only the counts.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, prefixEnd, prefixRange } from "../../store/range.ts";
 import { sampleSize, usesSmallSamples } from "../../store/sampling.ts";
@@ -68,7 +67,7 @@ export async function readDepths(store: Store, now: number): Promise<Map<string,
   const longQueues: string[] = [];
   const limit = sampleSize(store, PAGE);
   const { end } = readyRange();
-  for (let start: string | undefined = readyRange().start; start !== undefined; ) {
+  for (let start: string | undefined = readyRange().start; start !== undefined;) {
     const { entries, more } = await reader.range({ start, end }, { limit, keysOnly: true });
     const last = more ? entries.at(-1) : undefined;
     const longQueue = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
@@ -93,14 +92,14 @@ async function addShortQueues(
 ): Promise<void> {
   if (usesSmallSamples(store)) {
     const queues = keys.flatMap(({ key }) => parseReadyKey(key)?.queue ?? []);
-    for (const [queue, { length }] of groupBy(queues, (name) => name))
+    for (const [queue, { length }] of Map.groupBy(queues, (name) => name))
       depths.set(queue, withoutAges(length));
     return;
   }
   const [first, last] = [keys[0], keys.at(-1)];
   if (!first || !last) return;
   const { entries } = await store.range({ start: first.key, end: afterKey(last.key) });
-  for (const [queue, tasks] of groupBy(decodeWaiting(entries), (task) => task.queue)) {
+  for (const [queue, tasks] of Map.groupBy(decodeWaiting(entries), (task) => task.queue)) {
     const counts = { waiting: tasks.length, waitingIdle: countIdle(tasks) };
     depths.set(queue, {
       ...counts,

@@ -3,7 +3,6 @@
  * (`queue-depth.ts`), their running tasks, their workers and their settings.
  */
 
-import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { firstOfEach } from "../../store/range.ts";
@@ -111,7 +110,7 @@ export async function viewQueue(store: Store, queue: string, now: number): Promi
 
 /** Returns the function that makes the view of a queue with these workers and running tasks. */
 function queueViewer(workers: readonly LiveWorker[], running: RunningList) {
-  const byQueue = groupBy(running.tasks, ({ queue }) => queue);
+  const byQueue = Map.groupBy(running.tasks, ({ queue }) => queue);
   return (queue: string, depth = NO_DEPTH, stored?: StoredSettings): QueueLoad => {
     const { paused, ...settings }: QueueRecord = stored?.record ?? {};
     return {

@@ -1,6 +1,5 @@
 /** The public views of live and lost workers, and the functions that build them from the store. */
 
-import { groupBy } from "../../base/collections/group-by.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { LOST_RANGE } from "../../task/keys/keyspace.ts";
 import { nameInId } from "../../task/keys/worker-name.ts";
@@ -125,7 +124,7 @@ export async function listWorkers(store: Store): Promise<WorkerView[]> {
 
 /** Builds the views of workers, with the number of tasks that each one runs. */
 export function viewWorkers(workers: readonly LiveWorker[], running: RunningList): WorkerView[] {
-  const tasksByWorker = groupBy(running.tasks, ({ worker }) => worker);
+  const tasksByWorker = Map.groupBy(running.tasks, ({ worker }) => worker);
   return workers.map((worker) => ({
     id: worker.id,
     name: nameInId(worker.id) ?? worker.host,

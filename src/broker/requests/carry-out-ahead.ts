@@ -18,7 +18,6 @@
  * carried out page by page.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { REQUEST_PREFIX, type StoreRequests, type WaitingRequest } from "../../store/inbox.ts";
 import { getSince } from "../../store/read-since.ts";
 import { carryOutEntries, type RequestDeps } from "./carry-out.ts";
@@ -55,7 +54,7 @@ export async function carryOutAhead(
   const requests = deps.store.inbox?.requests as StoreRequests;
   const finder = new PageFinder(deps, search, signal);
   // Until the whole page is in the store, this moves its rows there and searches again.
-  for (let rowsBefore = Number.POSITIVE_INFINITY; ; ) {
+  for (let rowsBefore = Number.POSITIVE_INFINITY; ;) {
     const { page, isLast } = await finder.find();
     if (page.length === 0) return true;
     if (!isLast && search.isOnePage) return false;
@@ -208,7 +207,7 @@ export async function passLargeTransaction(
     await pass(transactions.slice(0, half));
     await pass(transactions.slice(half));
   };
-  if (waiting.length > 0) await pass([...groupBy(waiting, ({ transaction }) => transaction)]);
+  if (waiting.length > 0) await pass([...Map.groupBy(waiting, ({ transaction }) => transaction)]);
 }
 
 function subjectsOf({ stored, number, value }: WaitingRequest): Subjects {

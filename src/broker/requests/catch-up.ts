@@ -51,7 +51,7 @@ export class CatchUp {
     const done = this.#run();
     this.#waitingCalls += 1;
     try {
-      for (let ms = NO_PROGRESS_MS; ms > 0 && !signal?.aborted; ) {
+      for (let ms = NO_PROGRESS_MS; ms > 0 && !signal?.aborted;) {
         if (await within(done, { ms, clock, signals })) return true;
         // The timeout counts from the last progress, so only what remains of it is waited again.
         ms = Math.ceil(this.#progressAt + NO_PROGRESS_MS - clock.monotonic());

@@ -1,5 +1,4 @@
 /** Tells from a sample of waiting tasks which type most of the oldest ones have. */
-import { groupBy } from "../../base/collections/group-by.ts";
 
 /** How many tasks count as the oldest. Fewer than `min` show nothing. */
 const OLDEST = { min: 3, max: 25 };
@@ -23,7 +22,7 @@ export function oldestOf(tasks: readonly SampledAge[]): SampledAge[] {
 /** The type of more than half of the result of {@link oldestOf}, if there is one. */
 export function mainTypeOf(oldest: readonly SampledAge[]): string | undefined {
   if (oldest.length < OLDEST.min) return undefined;
-  const types = [...groupBy(oldest, ({ name }) => name)];
+  const types = [...Map.groupBy(oldest, ({ name }) => name)];
   const [name] = types.find(([, tasks]) => 2 * tasks.length > oldest.length) ?? [];
   return name || undefined;
 }

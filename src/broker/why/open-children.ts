@@ -7,7 +7,6 @@
  * is found wherever it is, because its own records look like those of any running task.
  */
 
-import { groupBy } from "../../base/collections/group-by.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { type KeyRange, overlap } from "../../store/range.ts";
 import { sampleSize } from "../../store/sampling.ts";
@@ -165,7 +164,7 @@ function promiseOf({ state }: StoredTask): number {
 /** The most promising candidates, without those of steps that a retry has discarded. */
 function chosen(workflow: StoredTask, candidates: readonly Candidate[]): Candidate[] {
   const byPromise = (a: Candidate, b: Candidate) => a.promise - b.promise;
-  return [...groupBy(candidates, ({ id }) => stepOf(workflow, id))]
+  return [...Map.groupBy(candidates, ({ id }) => stepOf(workflow, id))]
     .filter(([step]) => !isForgotten(workflow.spec, step))
     .flatMap(([, ofStep]) => ofStep.toSorted(byPromise).slice(0, CHOSEN_OF_MAP_MAX))
     .sort(byPromise)

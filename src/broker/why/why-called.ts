@@ -3,7 +3,6 @@
  * or offline. If the task selects nodes by labels, the matching node that is closest to taking the
  * task is explained, and the others are counted.
  */
-import { groupBy } from "../../base/collections/group-by.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
@@ -126,7 +125,7 @@ async function whyByLabels(
   const nearest = (faultsOf && nodes.find((node) => mayResume(node, faultsOf))) || nodes[0];
   const reason = await whyAtAgent(store, now, nearest.name, task);
   if (nodes.length === 1) return reason;
-  const counts = [...groupBy(nodes, stateWord)].map(
+  const counts = [...Map.groupBy(nodes, stateWord)].map(
     ([word, { length }]) => `${length} ${length === 1 ? "is" : "are"} ${word}`,
   );
   const all = `Any of ${nodes.length} nodes${hasLabels ? ` with ${ofLabels}` : ""} will do: ${counts.join(", ")}`;

@@ -14,7 +14,6 @@
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { interleave, spreadOver } from "../../base/collections/fair-share.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { canRun } from "../../base/values/canvas-names.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
@@ -118,7 +117,7 @@ function chooseGroups(groups: readonly Group[], workers: readonly LiveWorker[], 
     return !hasWorker(first) || now - first.readyAt >= HELD_AFTER_MS || waitsForUniqueKey;
   };
   const byAge = groups.filter(isHeldBack).toSorted((a, b) => a.first.readyAt - b.first.readyAt);
-  const byObstacle = groupBy(byAge, (group) =>
+  const byObstacle = Map.groupBy(byAge, (group) =>
     hasWorker(group.first) ? group.obstacle : "unknown",
   );
   const chosen = new Set(interleave(byObstacle.values()).slice(0, GROUPS_MAX));
@@ -233,7 +232,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
   // Tasks without an obstacle are grouped by name, which is in an entry's value and not its key.
   const unblocked = tasks.filter(({ obstacle }) => obstacle === "none");
   const blocked = tasks.filter(({ obstacle }) => obstacle !== "none");
-  const sameObstacle = groupBy(
+  const sameObstacle = Map.groupBy(
     [...(await loadValues(store, unblocked)), ...blocked],
     ({ idle, name, limit, obstacle }) => `${idle === true} ${obstacle} ${limit ?? name}`,
   );
@@ -260,7 +259,7 @@ async function groupsIn(store: Store, now: number, sample: Sample): Promise<Grou
 async function firstOfOtherKeys(store: Store, tasks: readonly SampledTask[], first: SampledTask) {
   const keysOf = ({ limits }: SampledTask) => JSON.stringify(limits.map(({ key }) => key));
   const byAge = tasks.toSorted((a, b) => a.readyAt - b.readyAt);
-  const subqueues = groupBy(byAge, keysOf);
+  const subqueues = Map.groupBy(byAge, keysOf);
   subqueues.delete(keysOf(first));
   const heads = [...subqueues.values()].flatMap((subqueue) => subqueue.slice(0, 1));
   const younger = heads.slice(OLDEST_KEYS);

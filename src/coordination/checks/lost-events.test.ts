@@ -1,5 +1,5 @@
 /** Each kind of loss is noticed in time, wherever in a range or among the waits it happens. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { LossyStore } from "../../../test/support/lossy-store.ts";
 import { StreamSubscription, StreamWatch } from "../../backend/stream-watch.ts";
@@ -77,7 +77,7 @@ function copyOf({ storage, store }: World, prefix: string) {
   const range = prefixRange(prefix);
   const stored = () => {
     const all = new Map<string, number>();
-    for (let start = range.start, more = true; more; ) {
+    for (let start = range.start, more = true; more;) {
       const page = storage.range({ ...range, start }, {});
       for (const { key, modRevision } of page.entries) all.set(key, modRevision);
       start = `${page.entries.at(-1)?.key}\0`;
@@ -143,7 +143,7 @@ test.each(RANGE_CASES)("lost events: $loss, at any key of $prefix", async (given
     hasBeat: fc.boolean(),
     isLast: fc.boolean(),
   });
-  const property = fc.asyncProperty(situation, async (drawn) => {
+  const property = fc.property(situation, async (drawn) => {
     const world = setup(drawn.hasBeat);
     const keys = fill(world, prefix, drawn.count);
     const copy = copyOf(world, prefix);
@@ -216,7 +216,7 @@ test.each(RESULT_CASES)("lost events: a result's $loss, if the wide watch $wide"
     laterMs: fc.nat(30_000),
     hasBeat: fc.boolean(),
   });
-  const property = fc.asyncProperty(situation, async ({ position, afterMs, laterMs, hasBeat }) => {
+  const property = fc.property(situation, async ({ position, afterMs, laterMs, hasBeat }) => {
     const world = setup(hasBeat);
     const { ids, ended, enqueue, wait } = awaiting(world, wide === "begins later" ? 20 : 120);
     const id = ids[position % ids.length] ?? "";

@@ -148,7 +148,7 @@ async function* merged(all: readonly AsyncIterator<string>[]): AsyncGenerator<st
     nextResult.then(note, note);
   };
   for (const each of all) pullNext(each);
-  for (let left = all.length; left > 0; ) {
+  for (let left = all.length; left > 0;) {
     await wakeup.wait();
     for (const [each, nextResult] of settled.splice(0)) {
       const { done, value } = await nextResult;

@@ -7,7 +7,6 @@
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, requireOneOf, shown } from "../../base/values/options.ts";
 import { type CallOfNode, readCallsOfNodes } from "../../broker/nodes/calls.ts";
@@ -167,7 +166,7 @@ function labelsOf(nodes: readonly NodeView[]): string[] {
 
 /** Groups nodes by the value of the label `by`. Nodes without that label come last. */
 function groupsOf(nodes: readonly NodeState[], by: string): Group[] {
-  const groups = groupBy(nodes, ({ node }) => labelOf(node, by));
+  const groups = Map.groupBy(nodes, ({ node }) => labelOf(node, by));
   return [...groups].sort(([a], [b]) => Number(!a) - Number(!b) || compare(a, b));
 }
 

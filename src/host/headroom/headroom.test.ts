@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { HostSample } from "../meter/host-meter.ts";
 import {
@@ -98,8 +98,8 @@ const judgement = fc
   .record({ over: fc.uniqueArray(obstacle), nearly: fc.uniqueArray(obstacle) })
   .map(({ over, nearly }): Judgement => ({ over, high: [...new Set([...over, ...nearly])] }));
 
-test("property: headroom ends only after two samples over, and comes back only after calm", () => {
-  fc.assert(
+test("property: headroom ends only after two samples over, and comes back only after calm", async () => {
+  await fc.assert(
     fc.property(fc.array(judgement, { maxLength: 60 }), (judgements) => {
       const states = after(...judgements);
       for (const [index, { idle }] of states.entries()) {
@@ -118,8 +118,8 @@ test("property: headroom ends only after two samples over, and comes back only a
   );
 });
 
-test("property: a host that stays busy or calm ends up in that state from any other", () => {
-  fc.assert(
+test("property: a host that stays busy or calm ends up in that state from any other", async () => {
+  await fc.assert(
     fc.property(fc.array(judgement, { maxLength: 30 }), (judgements) => {
       expect(after(...judgements, CPU, CPU).at(-1)?.idle).toBe(false);
       expect(after(...judgements, ...times(6, NOTHING)).at(-1)?.idle).toBe(true);

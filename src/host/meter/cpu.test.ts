@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { CgroupPath, Cgroups } from "./cgroups.ts";
 import { allowedProcessors, type CpuCounters, cpuBetween, readCpu } from "./cpu.ts";
@@ -121,7 +121,7 @@ test("cpu: if nothing is left over, the usage of others counts double", () => {
   expect(cpuBetween(before, alone, true).others).toBeCloseTo(0.04);
 });
 
-test("cpu: shares are shares, whatever the counters say", () => {
+test("cpu: shares are shares, whatever the counters say", async () => {
   const any = fc.record({
     at: fc.integer({ min: 0, max: 10_000 }),
     busy: fc.integer({ min: -10_000, max: 10_000 }),
@@ -132,7 +132,7 @@ test("cpu: shares are shares, whatever the counters say", () => {
       processors: fc.double({ min: 0.01, max: 64, noNaN: true }),
     }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(any, any, fc.boolean(), (a, b, exceptOwn) => {
       const shares = cpuBetween(counters(a), counters(b), exceptOwn);
       for (const share of [shares.used, shares.others]) {

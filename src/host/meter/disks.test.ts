@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Cgroups } from "./cgroups.ts";
 import { DiskMeter } from "./disks.ts";
@@ -115,9 +115,9 @@ test.each([
   expect([meter.sample(1_000), meter.sample(2_000, OWN)]).toEqual([undefined, undefined]);
 });
 
-test("property: it is a share, and none while all is one's own", () => {
+test("property: it is a share, and none while all is one's own", async () => {
   const second = fc.record({ ms: fc.nat(1_100), read: fc.nat(9_999), written: fc.nat(9_999) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(second, fc.boolean(), fc.nat(9_999))), (seconds) => {
       const host = makeHost();
       for (const [{ ms, ...moved }, idle, others] of seconds) {

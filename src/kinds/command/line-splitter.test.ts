@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { LineSplitter } from "./line-splitter.ts";
 
@@ -28,11 +28,11 @@ test("lines: one that is too long is split, whether it ends or not", () => {
   expect(linesOf(["ab", "cd", "ef"], 3)).toEqual(["abc", "d", "ef"]);
 });
 
-test("lines: they do not depend on how the bytes arrive", () => {
+test("lines: they do not depend on how the bytes arrive", async () => {
   const text = fc
     .array(fc.constantFrom("a", "ä", "😀", "\n", "\r", "\r\n", " "))
     .map((all) => all.join(""));
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.array(fc.nat(40)), (whole, cuts) => {
       const bytes = Buffer.from(whole);
       const at = [...new Set([0, ...cuts, bytes.byteLength])].sort((a, b) => a - b);

@@ -26,7 +26,6 @@ import {
 import { once } from "node:events";
 import type { Duplex, Readable, Writable } from "node:stream";
 import { finished } from "node:stream/promises";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import { beginExternalWork } from "../../base/process/external-work.ts";
 import { type Clock, nextTurn, unfakedClock } from "../../base/time/clock.ts";
@@ -366,7 +365,7 @@ async function untilExited(child: ChildProcess): Promise<void> {
 
 /** `isReady` resolves at the launcher's first output, or when the launcher is gone. */
 function listen(handshake: Readable): { isReady: Promise<void>; handshakeText: () => string } {
-  const { promise: isReady, resolve } = createDeferred<void>();
+  const { promise: isReady, resolve } = Promise.withResolvers<void>();
   let text = "";
   handshake.on("data", (chunk: Buffer) => {
     text += chunk.toString("latin1");

@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { TailBuffer } from "./tail-buffer.ts";
 
-test("tail: it keeps the end of everything pushed, and counts the dropped bytes", () => {
+test("tail: it keeps the end of everything pushed, and counts the dropped bytes", async () => {
   const pieces = fc.array(fc.string({ unit: "binary-ascii", maxLength: 20 }), { maxLength: 300 });
-  fc.assert(
+  await fc.assert(
     fc.property(pieces, fc.integer({ min: 1, max: 50 }), (texts, bytesMax) => {
       const tail = new TailBuffer(bytesMax);
       for (const text of texts) tail.push(Buffer.from(text));

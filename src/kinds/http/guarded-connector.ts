@@ -9,7 +9,7 @@
 import type { buildConnector } from "undici";
 import { type AddressGuard, guardedLookup, requireConnected } from "./address-guard.ts";
 import { HttpRefusedAddressError } from "./http-errors.ts";
-import type { Undici } from "./undici-parts.ts";
+import { HTTP_1, type Undici } from "./undici-parts.ts";
 
 /**
  * The URL of the trial request. Its host has a label of more than 63 characters, which DNS cannot
@@ -23,7 +23,11 @@ export function guardedConnector(
   guard: AddressGuard,
   timeoutMs: number,
 ): buildConnector.connector {
-  const connect = undici.buildConnector({ timeout: timeoutMs, lookup: guardedLookup(guard) });
+  const connect = undici.buildConnector({
+    ...HTTP_1,
+    timeout: timeoutMs,
+    lookup: guardedLookup(guard),
+  });
   return (target, callback) =>
     connect(target, (error, socket) => {
       if (error) return callback(error, null);

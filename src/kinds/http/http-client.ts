@@ -15,7 +15,7 @@ import {
   HttpBodyTooLargeError,
   HttpUnreachableError,
 } from "./http-errors.ts";
-import { requireUndici, type Undici } from "./undici-parts.ts";
+import { HTTP_1, requireUndici, type Undici } from "./undici-parts.ts";
 import { describeRequest } from "./url-secrets.ts";
 
 /** One request on its way to one server. Header names are in lower case. */
@@ -207,11 +207,11 @@ function createRoutes(
 ): (url: URL) => Dispatcher {
   const proxied = new EnvHttpProxyAgent({
     connect,
-    proxyTunnel: false,
+    ...HTTP_1,
     httpProxy: proxyIn("http_proxy"),
     httpsProxy: proxyIn("https_proxy"),
   });
-  const direct = new Agent({ connect });
+  const direct = new Agent({ connect, ...HTTP_1 });
   const networks = new BlockList();
   for (const entry of variable("no_proxy").split(/[,\s]+/)) addNetwork(networks, entry);
   return (url) => {

@@ -52,7 +52,7 @@ export async function poll(
   let next = getOf(accepted.request, accepted.header("location") ?? "");
   // The last response, whose `Retry-After` sets the next pause.
   let last: HttpAnswer = accepted;
-  for (let failedPolls = 0; ; ) {
+  for (let failedPolls = 0; ;) {
     const leftMs = endsAt - clock.monotonic();
     if (leftMs <= 0) throw stillPending(next, rules);
     await clock.sleep(Math.min(pauseOf(last, rules, clock), leftMs), context.signal);

@@ -15,6 +15,9 @@ type RequestOptions = Omit<Package.Dispatcher.RequestOptions, "origin" | "path">
   readonly dispatcher: Package.Dispatcher;
 };
 
+/** Keeps undici from offering HTTP/2. Which failures are retried is decided for HTTP/1.1. */
+export const HTTP_1 = { allowH2: false } as const;
+
 /** The exports of undici that etask uses. Every request names its dispatcher. */
 export interface Undici extends Classes {
   request(url: URL | string, options: RequestOptions): Promise<Package.Dispatcher.ResponseData>;

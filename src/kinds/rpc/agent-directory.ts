@@ -14,7 +14,6 @@
  * the directory ends. Its watch and its timers do not keep a process alive.
  */
 
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { isEtaskError } from "../../base/errors.ts";
@@ -49,7 +48,7 @@ export class AgentDirectory {
   #users = 0;
   /** Stops the watch; `undefined` while there is none. */
   #following: AbortController | undefined;
-  #changed: Deferred<void> = createDeferred<void>();
+  #changed: PromiseWithResolvers<void> = Promise.withResolvers<void>();
   #cancelIdleTimer: CancelTimer = () => {};
 
   constructor(store: Store, runtime: DialRuntime) {
@@ -218,7 +217,7 @@ export class AgentDirectory {
 
   #notify(): void {
     const changed = this.#changed;
-    this.#changed = createDeferred<void>();
+    this.#changed = Promise.withResolvers<void>();
     changed.resolve();
   }
 }

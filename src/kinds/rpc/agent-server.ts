@@ -10,7 +10,6 @@ import {
   type sendUnaryData,
 } from "@grpc/grpc-js";
 import { onAbort } from "../../base/async/aborted.ts";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { TlsFiles, TlsMaterial } from "../../base/security/tls-files.ts";
@@ -68,7 +67,7 @@ export const listenByGrpc: Listen = async (handlers, options, stop) => {
       answer(null, handlers.cancel(request)),
     Health: (_call: unknown, answer: sendUnaryData<object>) => answer(null, handlers.health()),
   });
-  const bound = createDeferred<number>();
+  const bound = Promise.withResolvers<number>();
   const at = addressText(options.listen);
   server.bindAsync(at, credentials, (error, port) => {
     if (error === null) return bound.resolve(port);

@@ -1,8 +1,8 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { CallLog, LOG_BYTES_MAX, linesAfter } from "./call-log.ts";
 
-test("call log: a reader gets each line once, or is told how many it has missed", () => {
+test("call log: a reader gets each line once, or is told how many it has missed", async () => {
   const step = fc.record({
     lines: fc.constantFrom(1, 3, 400, 30_000),
     padding: fc.constantFrom("", "ü\u0001".repeat(40)),
@@ -23,5 +23,5 @@ test("call log: a reader gets each line once, or is told how many it has missed"
       expect(count).toBe(written);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 20 });
+  await fc.assert(property, { seed: 1, numRuns: 20 });
 });

@@ -3,7 +3,6 @@
  * number that grows with each attempt), so that an outdated attempt can be refused. And it keeps
  * recently ended calls, so that an attempt whose result was lost on the way can still get it.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { ServedCall } from "./served-call.ts";
@@ -23,7 +22,7 @@ export class CallTable {
   /** By task id, its last ended call, with the size of the outcome and the time. Oldest first. */
   readonly #ended = new Map<string, { call: ServedCall; bytes: number; at: number }>();
   #endedBytes = 0;
-  readonly #removals = new WeakMap<ServedCall, Deferred<true>>();
+  readonly #removals = new WeakMap<ServedCall, PromiseWithResolvers<true>>();
 
   constructor(clock: Clock, keepMs: number) {
     this.#clock = clock;
@@ -91,7 +90,7 @@ export class CallTable {
 
   /** Resolves when an open call has freed its slot. */
   untilRemoved(call: ServedCall): Promise<true> {
-    const removed = this.#removals.get(call) ?? createDeferred<true>();
+    const removed = this.#removals.get(call) ?? Promise.withResolvers<true>();
     this.#removals.set(call, removed);
     return removed.promise;
   }

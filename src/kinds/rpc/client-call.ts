@@ -4,7 +4,6 @@
  * passes progress and log lines to the task, and resolves `ending` with the outcome.
  */
 import { type ClientReadableStream, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { createDeferred } from "../../base/async/deferred.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { relayLog } from "./call-log.ts";
 import type { CallOptions } from "./call-options.ts";
@@ -35,7 +34,7 @@ export type CallEnd =
 export class ClientCall {
   readonly #stream: ClientStream;
   readonly #context: CallOptions["context"];
-  readonly #ending = createDeferred<CallEnd>();
+  readonly #ending = Promise.withResolvers<CallEnd>();
   /** Resolves when the call has ended; never rejects. */
   readonly ending: Promise<CallEnd> = this.#ending.promise;
   readonly #clock: Clock;

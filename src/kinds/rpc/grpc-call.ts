@@ -4,7 +4,6 @@
  */
 import { AsyncResource } from "node:async_hooks";
 import type { CallOptions, Client, Metadata, ServiceError } from "@grpc/grpc-js";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { OnDemand } from "../../base/async/on-demand.ts";
 import { messageOf } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/clock.ts";
@@ -107,7 +106,7 @@ export function requestMetadata(
 
 async function callUnary({ method }: GrpcTarget, grpcCall: GrpcCall, options: CallOptions) {
   const { client, body, metadata, signal } = grpcCall;
-  const answer = createDeferred<GrpcMessage>();
+  const answer = Promise.withResolvers<GrpcMessage>();
   const { path, responseDeserialize } = method;
   const call = client.makeUnaryRequest(
     path,
@@ -123,7 +122,7 @@ async function callUnary({ method }: GrpcTarget, grpcCall: GrpcCall, options: Ca
 
 async function callStream({ method, name }: GrpcTarget, grpcCall: GrpcCall, options: CallOptions) {
   const { client, body, metadata, signal, onMessage } = grpcCall;
-  const ended = createDeferred<void>();
+  const ended = Promise.withResolvers<void>();
   const messages: GrpcMessage[] = [];
   let bytes = 0;
   const decode = (message: Buffer) => {

@@ -9,7 +9,7 @@
 import { types } from "node:util";
 import type { MessageTypeDefinition } from "@grpc/proto-loader";
 import protobuf from "protobufjs";
-import descriptor, { type IFileDescriptorProto } from "protobufjs/ext/descriptor/index.js";
+import descriptor, { type IFileDescriptorProto } from "protobufjs/ext/descriptor.js";
 import { firstFew } from "../../base/text/first-few.ts";
 import { isPlain } from "../../base/values/payload.ts";
 import type { GrpcMethod } from "./grpc-service.ts";
@@ -23,10 +23,6 @@ export interface RequestRules {
   readonly spare: boolean;
   /** Whether the encoder expects maps as lists of keys and values. */
   readonly mapsAreLists: boolean;
-}
-
-interface FromDescriptor {
-  fromDescriptor(set: { readonly file: readonly IFileDescriptorProto[] }): protobuf.Root;
 }
 
 const requestTypes = new WeakMap<GrpcMethod, protobuf.Type>();
@@ -57,8 +53,7 @@ function requestType({ path, requestType }: GrpcMethod): protobuf.Type {
   );
   // Importing `protobufjs/ext/descriptor` adds this method. The descriptors already have the field
   // names that proto-loader chose.
-  const { fromDescriptor } = protobuf.Root as unknown as FromDescriptor;
-  const root = fromDescriptor({ file }).resolveAll();
+  const root = protobuf.Root.fromDescriptor({ file }, { keepCase: true }).resolveAll();
   const [, service = "", method = ""] = path.split("/");
   return root.lookupService(service).methods[method]?.resolvedRequestType as protobuf.Type;
 }

@@ -11,7 +11,6 @@
  *
  * If a stage fails, the node is open again. After stage 3, the call's state keeps it closed.
  */
-import { createDeferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -50,7 +49,7 @@ export class RebootGate {
   readonly #entrants = new Set<Entrant>();
   /** For each call that was told to stop, until when all reboots wait for it. */
   readonly #graceEnds = new WeakMap<ServedCall, number>();
-  #changed = createDeferred<void>();
+  #changed = Promise.withResolvers<void>();
 
   constructor(deps: RebootGateDeps) {
     this.#deps = deps;
@@ -71,7 +70,7 @@ export class RebootGate {
   /** Call this when a call has left the table. */
   noteChange(): void {
     this.#changed.resolve();
-    this.#changed = createDeferred<void>();
+    this.#changed = Promise.withResolvers<void>();
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
  * The embedded store keeps its data in one LMDB file. These byte offsets are for code that inspects
- * the raw file without going through LMDB. They are defined by `mdb.c` of `lmdb` 3.5.9 on 64-bit
+ * the raw file without going through LMDB. They are defined by `mdb.c` of `lmdb` 3.5.12 on 64-bit
  * machines. Numbers in the file are in the machine's byte order.
  *
  * The file is a sequence of pages. The first two are *head pages* (LMDB's "meta pages"), which

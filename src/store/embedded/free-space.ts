@@ -20,7 +20,7 @@ export function requireSpace(directory: string, position: number): void {
   const file = openSync(path, "wx", 0o600);
   try {
     unlinkSync(path);
-    for (let written = 0; written < SPACE_BYTES; ) {
+    for (let written = 0; written < SPACE_BYTES;) {
       const rest = Buffer.alloc(SPACE_BYTES - written);
       written += writeSync(file, rest, 0, rest.byteLength, position + written);
     }

@@ -14,7 +14,7 @@ import { lmdb } from "./lmdb.ts";
  * Keeps opening a store and writing to it apart.
  *
  * LMDB allows one writing process at a time, but two of its operations affect others without
- * holding that lock (`mdb.c` of `lmdb` 3.5.9):
+ * holding that lock (`mdb.c` of `lmdb` 3.5.12):
  *
  * - **Opening a file publishes the number of the newest transaction**, as read a moment before
  *   (`mdb_env_open2`). If another process has committed in between, the next transaction replaces

@@ -8,7 +8,6 @@
  * have a new revision, so that the watches of this process look for changes.
  */
 import type { Worker } from "node:worker_threads";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { startThread } from "../../base/thread.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
@@ -66,7 +65,7 @@ export function threadLink(
     close: async () => {
       worker.ref();
       send({ kind: "close" });
-      const late = createDeferred<void>();
+      const late = Promise.withResolvers<void>();
       const cancel = clock.after(CLOSE_MS_MAX, late.resolve);
       await Promise.race([ended, late.promise]);
       cancel();

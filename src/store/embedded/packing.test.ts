@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { keyAbsent, keyPresent, type Part, put, type Write } from "../part.ts";
 import { type PackedKey, packParts, type UnpackedPart, unpackParts } from "./packing.ts";
@@ -37,8 +37,8 @@ function asPart({ guards, writes, otherwise }: UnpackedPart): Part {
   };
 }
 
-test("packing: parts survive being cloned", () => {
-  fc.assert(
+test("packing: parts survive being cloned", async () => {
+  await fc.assert(
     fc.property(fc.array(part, { maxLength: 6 }), (parts) => {
       const packed = packParts(parts);
       const clone = structuredClone(packed, { transfer: [packed.bytes.buffer] });

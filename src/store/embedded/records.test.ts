@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, test } from "vitest";
 import { inRange, prefixRange } from "../range.ts";
 import {
@@ -29,8 +29,8 @@ const head = fc.oneof(
 );
 
 describe("records", () => {
-  test("an entry comes back as it was", () => {
-    fc.assert(
+  test("an entry comes back as it was", async () => {
+    await fc.assert(
       fc.property(key, head, bytes, (key, head, value) => {
         const record = encodeEntry(head, value);
         assert.deepEqual(decodeHead(record), head);
@@ -43,10 +43,10 @@ describe("records", () => {
     );
   });
 
-  test("changes come back in order, as they were", () => {
+  test("changes come back in order, as they were", async () => {
     const entry = fc.option(fc.uint8Array({ minLength: 25, maxLength: 60 }), { nil: undefined });
     const change = fc.record({ key, after: entry, before: entry }, plain);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(), fc.array(change, { maxLength: 5 }), (time, changes) => {
         const record = encodeLog(
           time,
@@ -70,10 +70,10 @@ describe("records", () => {
     );
   });
 
-  test("only the changes of the requested range are found in a log record", () => {
+  test("only the changes of the requested range are found in a log record", async () => {
     const bound = fc.stringMatching(/^[ -~]{0,3}$/);
     const keys = fc.array(fc.stringMatching(/^[a-c]{1,4}$/), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(keys, bound, bound, (keys, start, end) => {
         const change = { after: undefined, before: undefined };
         const record = encodeLog(
@@ -89,9 +89,9 @@ describe("records", () => {
     );
   });
 
-  test("log keys sort as their revisions and parts do", () => {
+  test("log keys sort as their revisions and parts do", async () => {
     const part = fc.nat();
-    fc.assert(
+    await fc.assert(
       fc.property(revision, part, revision, part, (one, first, other, second) => {
         const order = Math.sign(one - other) || Math.sign(first - second);
         assert.equal(Buffer.compare(historyKey(one, first), historyKey(other, second)), order);

@@ -177,7 +177,7 @@ export function decodeHistory(
   const bytes = asBuffer(record);
   const bounds = boundsOf(range);
   const found: KeyedRecord[] = [];
-  for (let at = NUMBER_BYTES; at < bytes.length; ) {
+  for (let at = NUMBER_BYTES; at < bytes.length;) {
     // A change is three length-prefixed fields: the key, the entry after, and the entry before.
     const keyAt = at + LENGTH_BYTES;
     const keyEnd = fieldEnd(bytes, at);
@@ -204,7 +204,7 @@ export function concernedBy<Watcher extends { readonly range: KeyRange }>(
   const bytes = asBuffer(record);
   const concerned: Watcher[] = [];
   let unmatched = watchers.map((watcher) => ({ watcher, bounds: boundsOf(watcher.range) }));
-  for (let at = NUMBER_BYTES; at < bytes.length && unmatched.length > 0; ) {
+  for (let at = NUMBER_BYTES; at < bytes.length && unmatched.length > 0;) {
     const keyAt = at + LENGTH_BYTES;
     const keyEnd = fieldEnd(bytes, at);
     const before = concerned.length;

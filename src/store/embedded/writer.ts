@@ -3,7 +3,6 @@
  * thread. {@link StoreWriter} turns each write into a message to that loop, and returns a promise
  * of the answer. The loop answers in order, so answers are matched to requests by position.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { StoreBusyError, StoreUnavailableError } from "../store-errors.ts";
 import { toError } from "./failure.ts";
@@ -29,7 +28,7 @@ const OVERDUE_CHECK_MS = 1_000;
 
 /** A request that the loop has not answered yet. */
 interface Pending {
-  readonly answered: Deferred<Results[keyof Results]>;
+  readonly answered: PromiseWithResolvers<Results[keyof Results]>;
   readonly since: number;
   readonly bytes: number;
   /** The caller has already got a timeout error, so the answer will be dropped. */
@@ -74,7 +73,7 @@ export class StoreWriter {
         `${this.#pending.length} requests are already waiting to be written. Try again later.`,
       );
     }
-    const answered = createDeferred<Results[keyof Results]>();
+    const answered = Promise.withResolvers<Results[keyof Results]>();
     const since = this.#clock.monotonic();
     this.#pendingBytes += bytes;
     if (this.#pending.push({ answered, since, bytes, overdue: false }) === 1) this.#link.hold(true);

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 import { extent } from "../../../test/support/extent.ts";
@@ -90,8 +90,8 @@ const NAMESPACE = "name space/";
 const flatOf = (parts: readonly Part[]) => flatRequest(parts, NAMESPACE);
 
 describe("the flat form", () => {
-  test("it has the guards and writes of the nested form, within etcd's limits", () => {
-    fc.assert(
+  test("it has the guards and writes of the nested form, within etcd's limits", async () => {
+    await fc.assert(
       fc.property(commits, (parts) => {
         const flat = read(flatOf(parts) as Uint8Array);
         const nested = read(encodeTxnRequest(txnRequest(parts), NAMESPACE));

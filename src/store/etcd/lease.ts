@@ -2,7 +2,6 @@
  * Renews etcd leases for `EtcdStore.keepAlive`. etcd deletes the keys of a lease that is not
  * renewed in time, which is how a dead worker is noticed.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import type { LeaseId } from "../store.ts";
@@ -113,7 +112,7 @@ class KeepAliveStream {
   readonly #onFailed: (reason: RpcError) => void;
   readonly #transport: Transport;
   readonly #duplex: Duplex;
-  readonly #waiting = new Map<LeaseId, Set<Deferred<number>>>();
+  readonly #waiting = new Map<LeaseId, Set<PromiseWithResolvers<number>>>();
   open = true;
 
   constructor(
@@ -138,7 +137,7 @@ class KeepAliveStream {
 
   /** The lease's new time in seconds. @throws RpcError when the stream ends first or is silent. */
   async ask(lease: LeaseId): Promise<number> {
-    const answer = createDeferred<number>();
+    const answer = Promise.withResolvers<number>();
     const waiting = this.#waiting.get(lease) ?? new Set();
     this.#waiting.set(lease, waiting.add(answer));
     const { clock, tryMs } = this.#options;

@@ -1,5 +1,4 @@
 /** Sends the etcd driver's reads, and batches concurrent reads of single entries. */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { RangeOptions, RangePage } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
 import type { Caller } from "./caller.ts";
@@ -21,7 +20,7 @@ const BATCH_READS_MAX = 32;
 interface QueuedRead {
   readonly request: RangeRequest;
   readonly options: RangeOptions;
-  readonly answered: Deferred<RangePage>;
+  readonly answered: PromiseWithResolvers<RangePage>;
 }
 
 /**
@@ -53,7 +52,7 @@ export class KvReader {
   read(request: RangeRequest, options: RangeOptions): Promise<RangePage> {
     const isSingleEntry = request.rangeEnd === undefined || request.limit === 1;
     if (!isSingleEntry || (request.revision ?? 0) > 0) return this.#readAlone(request, options);
-    const answered = createDeferred<RangePage>();
+    const answered = Promise.withResolvers<RangePage>();
     const count = this.#waiting.push({ request, options, answered });
     if (count === 1) queueMicrotask(() => this.#flush());
     else if (count === BATCH_READS_MAX) this.#flush();

@@ -1,6 +1,5 @@
 import { connect as connectPlain, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { createDeferred } from "../../base/async/deferred.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { isUnavailable } from "../store-errors.ts";
 import type { EtcdAddress, ResolvedEtcdOptions } from "./etcd-options.ts";
@@ -58,7 +57,7 @@ async function answers(
   clock: Clock,
   listen: (yes: () => void, no: () => void) => void,
 ): Promise<boolean> {
-  const result = createDeferred<boolean>();
+  const result = Promise.withResolvers<boolean>();
   const no = () => result.resolve(false);
   listen(() => result.resolve(true), no);
   socket.once("error", no);

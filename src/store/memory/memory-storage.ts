@@ -7,7 +7,6 @@
  * revision.
  */
 import { onAbort } from "../../base/async/aborted.ts";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
 import type { LeaseTime, LeaseTimes } from "../lease-times.ts";
@@ -289,7 +288,7 @@ export class MemoryStore implements Store {
     after: Revision,
     signal: AbortSignal | undefined,
   ): Promise<WatchBatch | undefined> {
-    const { promise, resolve } = createDeferred<WatchBatch | undefined>();
+    const { promise, resolve } = Promise.withResolvers<WatchBatch | undefined>();
     const end = () => resolve(undefined);
     this.#waiting.add(end);
     const removeAbortListener = signal && onAbort(signal, end);

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, test } from "vitest";
 import { OrderedMap } from "./ordered-map.ts";
 
 const everything = { start: "", end: "\x7f" };
 
 describe("ordered map", () => {
-  test("a range gives what a sorted plain map would give", () => {
+  test("a range gives what a sorted plain map would give", async () => {
     const key = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 5 });
     const step = fc.record({ key, value: fc.option(fc.nat(9), { nil: undefined }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), key, key, (steps, start, end) => {
         const map = new OrderedMap<number>();
         const model = new Map<string, number>();

@@ -10,7 +10,6 @@
  */
 import { createHash } from "node:crypto";
 import type * as Pg from "pg";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { CallerContext, onBehalfOf, type WaitingCaller } from "../../base/events/caller-context.ts";
 import { outside } from "../../base/events/outside.ts";
 import { library, packageRequire } from "../../base/package-folder.ts";
@@ -332,7 +331,7 @@ export class Connection {
    */
   close(reason: Error = new Error("the connection was closed")): Promise<void> {
     if (this.#closed) return this.#closed;
-    const { promise, resolve } = createDeferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const cancel = this.#clock.after(CLOSE_MS, resolve);
     this.#closed = promise.then(() => {
       cancel();

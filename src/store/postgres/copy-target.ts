@@ -92,7 +92,7 @@ export class CopyTarget implements AsyncDisposable {
   /** Deletes all entries, in batches. Each batch returns the key at which the next one starts. */
   async clear(run: CopyRun): Promise<void> {
     const text = clearSql(this.#quotedSchema, run);
-    for (let from: string | null | undefined = ""; typeof from === "string"; ) {
+    for (let from: string | null | undefined = ""; typeof from === "string";) {
       const values: Buffer[] = [Buffer.from(from, "hex")];
       [, from] = await this.#runAsOwner({ text, values, columns: ["boolean", "hex?"] });
     }

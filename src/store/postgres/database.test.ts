@@ -1,9 +1,8 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { Database } from "./database.ts";
 
 test("an answer of a new server is not admitted by a proof that began before it", async () => {
-  const [asked, answer] = [createDeferred<void>(), createDeferred<string[]>()];
+  const [asked, answer] = [Promise.withResolvers<void>(), Promise.withResolvers<string[]>()];
   // A proof selects the server, its newest revision, and its newest one up to ours.
   const proofs = [answer.promise, ["new", "5", "5"]];
   const row = async ({ text }: { text: string }) => {

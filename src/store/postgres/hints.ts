@@ -122,7 +122,7 @@ function formatList(keys: readonly HintedKey[]): string {
 function parseList(list: string, isWhole: boolean): HintedKey[] {
   const keys: HintedKey[] = [];
   // The padding begins with the first empty line.
-  for (let at = 0; at < list.length && list[at] !== SEPARATOR; ) {
+  for (let at = 0; at < list.length && list[at] !== SEPARATOR;) {
     const found = list.indexOf(SEPARATOR, at);
     const end = found === -1 ? list.length : found;
     const last = keys.at(-1);

@@ -5,7 +5,6 @@
  * transaction. After that has committed, a *tick* moves the row to its keys. A tick is a periodic
  * call of `Database.maintain`, which also ends expired leases.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import {
@@ -43,7 +42,7 @@ interface OpenTransaction {
   /** The `tx` object that was passed with its first deposit. */
   readonly tx: unknown;
   readonly deposits: Map<string, Uint8Array>;
-  readonly ended: Deferred<void>;
+  readonly ended: PromiseWithResolvers<void>;
 }
 
 /** What the tick needs to know of its store. */
@@ -118,7 +117,7 @@ export class TickingInbox implements StoreInbox {
         server,
         tx,
         deposits: new Map(),
-        ended: createDeferred(),
+        ended: Promise.withResolvers(),
       };
       this.#open.set(id, open);
       for (const { key, value } of batch) open.deposits.set(key, value);

@@ -1,4 +1,3 @@
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { holdProcess, releaseProcess } from "../../base/async/hold-process.ts";
 import { CallerContext, type WaitingCaller } from "../../base/events/caller-context.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
@@ -37,7 +36,7 @@ export interface PoolSize {
   readonly min: number;
 }
 
-interface Waiter extends Deferred<Connection>, WaitingCaller {
+interface Waiter extends PromiseWithResolvers<Connection>, WaitingCaller {
   readonly since: number;
 }
 
@@ -174,7 +173,7 @@ export class Pool {
 
   async #wait(purpose: PoolPurpose, ms: number): Promise<Connection> {
     const since = this.#clock.monotonic();
-    const waiter = { ...createDeferred<Connection>(), since, context: new CallerContext() };
+    const waiter = { ...Promise.withResolvers<Connection>(), since, context: new CallerContext() };
     const heardAt = () => this.#succeededAt[purpose];
     const cancel = limitSilence(this.#clock, { ms, heardAt }, () => {
       this.#waiting[purpose].delete(waiter);

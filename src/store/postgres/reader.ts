@@ -1,4 +1,3 @@
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { CallerContext, onBehalfOf, type WaitingCaller } from "../../base/events/caller-context.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { STALE_ANSWERS_MAX } from "../fresh-reads.ts";
@@ -33,7 +32,7 @@ export interface PageQuery {
 
 interface QueuedRead extends WaitingCaller {
   readonly query: PageQuery;
-  readonly answer: Deferred<Row>;
+  readonly answer: PromiseWithResolvers<Row>;
 }
 
 /**
@@ -133,7 +132,7 @@ export class PageSource {
   /** Resolves to the read's row of the answer. A read that may take long is sent alone. */
   #enqueueRead(query: PageQuery): Promise<Row> {
     const context = hasPasswordFunction(this.#database.location) ? new CallerContext() : undefined;
-    const read = { query, answer: createDeferred<Row>(), context };
+    const read = { query, answer: Promise.withResolvers<Row>(), context };
     if (query.count || query.revision !== undefined) void this.#sendBatch([read]);
     else if (this.#queue.push(read) === 1) this.#clock.nextTurn(this.#flush);
     else if (this.#queue.length === BATCH_PAGES_MAX) this.#flush();

@@ -9,7 +9,6 @@
  */
 import type { ConnectionOptions } from "node:tls";
 import { MessageChannel, type MessagePort } from "node:worker_threads";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { within } from "../../base/async/within.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -100,12 +99,12 @@ function currentTls(location: PostgresLocation): Credentials {
 export function receiveLocation(sent: SentLocation, clock: Clock): PostgresLocation {
   const { location, port } = sent;
   let latest = sent.credentials;
-  let nextPassword = createDeferred<string>();
+  let nextPassword = Promise.withResolvers<string>();
   port.on("message", (credentials: Credentials) => {
     latest = { ...credentials, password: credentials.password ?? latest.password };
     if (credentials.password === undefined) return;
     nextPassword.resolve(credentials.password);
-    nextPassword = createDeferred();
+    nextPassword = Promise.withResolvers();
   });
   port.unref();
   const password = async (login?: PostgresLogin) => {

@@ -128,7 +128,7 @@ export function eventsIn(text: string | null | undefined, encoding: Encoding): W
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
   const number = (at: number) => view.getInt32(at) * HIGH + view.getUint32(at + 4);
   const events: WatchEvent[] = [];
-  for (let at = 0; at < buffer.length; ) {
+  for (let at = 0; at < buffer.length;) {
     const valueAt = at + ENTRY_HEAD_BYTES + view.getInt32(at);
     const length = view.getInt32(at + 4);
     const key = buffer.toString(undefined, at + ENTRY_HEAD_BYTES, valueAt);

@@ -13,7 +13,7 @@ export interface HandlerHere {
   readonly attempt: Attempt | undefined;
 }
 
-/** The async context of handlers. Before Node 24, only some of them get one. */
+/** The async context of handlers. */
 export const handlers: AsyncLocalStorage<HandlerHere | undefined> = new AsyncLocalStorage();
 
 /** In an isolated thread or process, which runs one task at a time: that task. */

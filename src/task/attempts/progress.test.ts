@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { clampPercent, detailOf, percentIn, progressPart } from "./progress.ts";
 
@@ -17,8 +17,8 @@ test.each([
   expect(clampPercent(given) + 0).toBe(stored);
 });
 
-test("progress: what is stored is from 0 to 100 with 4 decimals, and stays when stored again", () => {
-  fc.assert(
+test("progress: what is stored is from 0 to 100 with 4 decimals, and stays when stored again", async () => {
+  await fc.assert(
     fc.property(fc.double({ noNaN: true }), (given) => {
       const stored = clampPercent(given);
       expect(stored).toBeGreaterThanOrEqual(0);

@@ -1,6 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test, vi } from "vitest";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { ENVELOPE_FIELD } from "../../base/values/envelope.ts";
 import { encodeJson, fieldsIn } from "../../base/values/json.ts";
@@ -48,7 +47,7 @@ test.each([0, 1, 2, 3, 4, 5])(
 );
 
 test("a slow codec holds up only the commits that name the same key", async () => {
-  const answer = createDeferred<void>();
+  const answer = Promise.withResolvers<void>();
   const { store, sent } = setup((bytes, { name }) =>
     name === "slow" ? answer.promise.then(() => reversed(bytes)) : reversed(bytes),
   );

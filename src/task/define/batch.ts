@@ -14,7 +14,6 @@
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived } from "../../base/async/arrived.ts";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
 import { isError } from "../../base/values/thrown.ts";
@@ -251,7 +250,7 @@ function handlerOfOne(
     }
   };
   return async (input, context) => {
-    const { promise, resolve, reject } = createDeferred<unknown>();
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const call = { input, context, resolve, reject };
     const { meeting } = context as Partial<BatchContextField>;
     if (meeting) meeting.join(call, callTogether);

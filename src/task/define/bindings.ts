@@ -27,10 +27,6 @@ export interface Named {
 export interface Host extends Enqueuer {
   readonly app: HandlerApp;
   /**
-   * How many of its running handlers have no async context that names it; see {@link runInHost}.
-   */
-  unmarked: number;
-  /**
    * For hot reloads: replaces the app's definition of the same name with `task`, and returns
    * whether the app had one. With `isOwn`, `task` is also bound to this app.
    */
@@ -58,11 +54,6 @@ const UNBOUND: Binding = { openApps: [], sources: [] };
 const HOSTS = processWide("apps", () => new Set<Host>());
 /** The async context of a handler or a test. It holds a function that returns their app. */
 const CURRENT_HOST = processWide("here", () => new AsyncLocalStorage<() => Host | undefined>());
-/** What makes that context necessary: `tasks` that several open apps list, or a test's app. */
-const AMBIGUOUS = processWide("in-doubt", () => ({ tasks: new Set<Named>(), isTested: false }));
-
-/** Before Node 24, an `AsyncLocalStorage` in use slows down every promise of the process. */
-const IS_CONTEXT_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 
 function ensureBinding(task: Named): Binding {
   const binding = BINDINGS.get(task) ?? { openApps: [], sources: [] };
@@ -74,11 +65,10 @@ function ensureBinding(task: Named): Binding {
 export function bindTask(task: Named, app: Enqueuer): () => void {
   const binding = ensureBinding(task);
   const { openApps } = binding;
-  if (openApps.push(app) > 1) AMBIGUOUS.tasks.add(task);
+  openApps.push(app);
   return () => {
     const index = openApps.indexOf(app);
     if (index >= 0) openApps.splice(index, 1);
-    if (openApps.length <= 1) AMBIGUOUS.tasks.delete(task);
     binding.hasClosedApp = true;
   };
 }
@@ -108,10 +98,6 @@ export function addHost(host: Host, tasks: readonly Named[]): () => void {
   HOSTS.add(host);
   return () => {
     HOSTS.delete(host);
-    // The last app has closed, so stop slowing down the promises of the process.
-    if (HOSTS.size > 0 || IS_CONTEXT_CHEAP) return;
-    CURRENT_HOST.disable();
-    AMBIGUOUS.isTested = false;
   };
 }
 
@@ -120,28 +106,13 @@ export function openHostFor(host: Host): Host {
   return HOSTS.has(host) ? host : ([...HOSTS].find(({ place }) => place === host.place) ?? host);
 }
 
-/**
- * Runs an attempt in an async context that names its app, so that `delay()` in the handler goes to
- * that app.
- *
- * Where async contexts are expensive, this is skipped while each task has only one app, and the
- * attempt is just counted in `host.unmarked`. If a second app then lists a task, these handlers
- * cannot be distinguished from other code. So all code without a context uses their app until they
- * have ended.
- */
+/** Runs an attempt in an async context that names its app, so that `delay()` goes to that app. */
 export function runInHost<Out>(host: Host, attempt: () => Promise<Out>): Promise<Out> {
-  const isNeeded = AMBIGUOUS.tasks.size > 0 || AMBIGUOUS.isTested;
-  if (IS_CONTEXT_CHEAP || isNeeded) return CURRENT_HOST.run(() => host, attempt);
-  const running = attempt();
-  const ended = () => (host.unmarked -= 1);
-  host.unmarked += 1;
-  running.then(ended, ended);
-  return running;
+  return CURRENT_HOST.run(() => host, attempt);
 }
 
 /** Assigns the rest of the calling function, a test, to the app that `host` returns. */
 export function enterHost(host: () => Host | undefined): void {
-  AMBIGUOUS.isTested = true;
   CURRENT_HOST.enterWith(host);
 }
 
@@ -193,7 +164,7 @@ function rebindAfterReload(task: Named): boolean {
 /** Rules 1 and 2: the app of the running handler or test, or else the newest. */
 function chooseOpenApp(task: Named, apps: readonly Enqueuer[]): Enqueuer | undefined {
   if (apps.length > 1) {
-    const currentHost = callerHost() ?? [...HOSTS].find(({ unmarked }) => unmarked > 0);
+    const currentHost = callerHost();
     if (currentHost && apps.includes(currentHost)) return currentHost;
   }
   const newest = apps.at(-1);

@@ -1,7 +1,7 @@
 /**
  * Reads from a handler's source text that it is no workflow. Such a handler is never replayed, and
- * needs no async context, which is expensive before Node 24. Any text that this file does not
- * understand counts as a workflow's, so a mistake only costs time.
+ * its enqueues need no record. Any text that this file does not understand counts as a workflow's,
+ * so a mistake only costs time.
  */
 import { handlerTextsOf } from "./handler-digest.ts";
 

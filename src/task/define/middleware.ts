@@ -11,7 +11,6 @@
  */
 
 import { onAbort } from "../../base/async/aborted.ts";
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
@@ -151,7 +150,7 @@ export function aroundEnqueue<Result>(
   const layers = middleware.flatMap((each): Layer<Enqueued>[] =>
     each.enqueue ? [(next) => each.enqueue?.(call, next)] : [],
   );
-  const result = createDeferred<Result>();
+  const result = Promise.withResolvers<Result>();
   const ended = result.promise.then(summarize);
   // A middleware that does not await `next()` must not cause an unhandled rejection.
   ended.catch(() => {});
@@ -183,7 +182,7 @@ export function aroundAttempt<Result>(
   const layers = middleware.flatMap((each): Layer<AttemptReport>[] =>
     each.run ? [(next) => each.run?.(attempt, next)] : [],
   );
-  const result = createDeferred<Result>();
+  const result = Promise.withResolvers<Result>();
   enter({ layers, ended, result, action, pass }, 0, {});
   return result.promise;
 }
@@ -197,7 +196,7 @@ interface Chain<Result, End> {
   /** What every `next()` returns: it settles when the work has ended. */
   readonly ended: Promise<End>;
   /** What the caller gets: the result of `action`, or the error of a middleware that refuses. */
-  readonly result: Deferred<Result>;
+  readonly result: PromiseWithResolvers<Result>;
   /** The real work. It gets the merged headers of all layers. */
   readonly action: (headers: MoreHeaders) => Promise<Result>;
   /** Receives the arguments of each `next()`. If it throws, the work is refused. */

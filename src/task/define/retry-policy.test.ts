@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   changedRetry,
@@ -24,21 +24,21 @@ test("retry: attempts counts the first one", () => {
   ]);
 });
 
-test("retry: constant pauses are all the same", () => {
+test("retry: constant pauses are all the same", async () => {
   const policy = resolveStoredRetry({ attempts: 100, backoff: "constant", delay: "2s" });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 99 }), chance, (failures, random) => {
       expect(retryDelayMs(policy, failures, random)).toBe(2_000);
     }),
   );
 });
 
-test("retry: exponential pauses double up to the longest, with up to half taken off", () => {
+test("retry: exponential pauses double up to the longest, with up to half taken off", async () => {
   const policy = resolveStoredRetry({ attempts: 1_000, delay: "1s", max: "1m" });
   expect([1, 2, 3, 6, 7, 999].map((failures) => retryDelayMs(policy, failures, 0))).toEqual([
     1_000, 2_000, 4_000, 32_000, 60_000, 60_000,
   ]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 999 }), chance, (failures, random) => {
       const full = retryDelayMs(policy, failures, 0) as number;
       const ms = retryDelayMs(policy, failures, random) as number;

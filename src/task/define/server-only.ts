@@ -12,13 +12,8 @@ const NAME = "server-only";
 const STAND_IN = "path";
 const RESOLVED = { url: `node:${STAND_IN}`, shortCircuit: true };
 
-type Resolve = (name: string, context: unknown) => unknown;
-
-/** The parts of `node:module` that the types of Node 20 lack. */
+/** How `require` finds files; compilers replace it, too. */
 interface Loader {
-  /** Hooks for both `import` and `require`, from Node 22.15 on. */
-  registerHooks?(hooks: { resolve(name: string, context: unknown, next: Resolve): unknown }): void;
-  /** How `require` finds files; compilers replace it, too. */
   _resolveFilename(name: string, ...more: unknown[]): string;
 }
 
@@ -33,17 +28,14 @@ export function isInNextProject(url: string): boolean {
 export function allowServerOnly(): void {
   if (allowed) return;
   allowed = true;
-  const loader = Module as unknown as Loader;
-  if (loader.registerHooks) {
-    loader.registerHooks({
+  if (Module.registerHooks) {
+    Module.registerHooks({
       resolve: (name, context, next) => (name === NAME ? RESOLVED : next(name, context)),
     });
     return;
   }
-  // Without `registerHooks`, ES modules and CommonJS each need a hook of their own.
-  const hooks = `export const resolve = (name, context, next) =>
-    name === "${NAME}" ? ${JSON.stringify(RESOLVED)} : next(name, context);`;
-  Module.register(`data:text/javascript,${encodeURIComponent(hooks)}`);
+  // Bun has no `registerHooks`.
+  const loader = Module as unknown as Loader;
   const resolve = loader._resolveFilename;
   loader._resolveFilename = (name, ...more) =>
     resolve.call(loader, name === NAME ? STAND_IN : name, ...more);

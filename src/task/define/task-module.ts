@@ -1,9 +1,8 @@
 /**
  * Loads modules of users, which may be TypeScript, and finds the tasks among their exports.
  *
- * TypeScript is compiled while it is loaded, without type checks, so that the same file works on
- * every Node that etask supports. Node removes types by itself from 22.18 on, but enums, decorators
- * and the paths of a tsconfig.json still need a compiler.
+ * TypeScript is compiled while it is loaded, without type checks. Node removes types by itself, but
+ * enums, decorators and the paths of a tsconfig.json need a compiler.
  */
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";

@@ -43,7 +43,7 @@ export function noteDerived(task: Named, base: Named, extension: TaskOptions): v
  */
 export function changesOf(task: Named): TaskOptions | undefined {
   let changes: TaskOptions | undefined;
-  for (let current = task; !LISTED.has(current); ) {
+  for (let current = task; !LISTED.has(current);) {
     const derivation = DERIVED.get(current);
     if (!derivation) break;
     const member = unstorableIn(derivation.changes);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { keyText, storedKey } from "./key-text.ts";
 import { isId } from "./names.ts";
@@ -10,13 +10,13 @@ test("keys: what an id may look like is stored as it is", () => {
   }
 });
 
-test("keys: whatever text is given, it is stored as an id and shown as it was", () => {
+test("keys: whatever text is given, it is stored as an id and shown as it was", async () => {
   const texts = fc.oneof(
     fc.string({ minLength: 1, maxLength: 60 }),
     fc.string({ unit: "grapheme", minLength: 1, maxLength: 30 }),
     fc.constantFrom("anna+shop@example.com", "Jörg Müller", "東京支店", "text:aGk", "a/", "- "),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       const stored = storedKey("key", text);
       expect(isId(stored)).toBe(true);

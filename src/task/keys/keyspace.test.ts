@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { inRange } from "../../store/range.ts";
 import {
@@ -52,8 +52,8 @@ const part = fc.constantFrom<TaskKeySuffix>("spec", "state", "progress");
 const ULID_MS_MAX = 2 ** 48 - 1;
 const time = fc.integer({ min: 0, max: 4_000_000_000_000 });
 
-test("keys: what was put into a task's key comes out again", () => {
-  fc.assert(
+test("keys: what was put into a task's key comes out again", async () => {
+  await fc.assert(
     fc.property(id, part, (id, part) => {
       const key = taskKey(id, part);
       expect(parseTaskKey(key)).toEqual({ id, part });
@@ -64,9 +64,9 @@ test("keys: what was put into a task's key comes out again", () => {
   );
 });
 
-test("keys: the keys of one task lie side by side, also among ids that begin with its id", () => {
+test("keys: the keys of one task lie side by side, also among ids that begin with its id", async () => {
   const family = fc.tuple(id, fc.array(fc.stringMatching(/^[._:@/A-Z-]{0,3}[a-z0-9]$/)));
-  fc.assert(
+  await fc.assert(
     fc.property(family, ([id, tails]) => {
       const ids = [...new Set([id, ...tails.map((tail) => requireId(id + tail))])];
       const parts: TaskKeySuffix[] = ["spec", "state", "progress"];
@@ -88,8 +88,8 @@ test.each(["task/", "task/a", "task/a#", "task/a#log", "tasks/a#spec", "a#spec",
   },
 );
 
-test("keys: what was put into a ready key comes out again", () => {
-  fc.assert(
+test("keys: what was put into a ready key comes out again", async () => {
+  await fc.assert(
     fc.property(id, position, (id, position) => {
       const key = readyKey(id, position);
       expect(parseReadyKey(key)).toEqual(position);
@@ -100,8 +100,8 @@ test("keys: what was put into a ready key comes out again", () => {
   );
 });
 
-test("keys: ready keys sort idle last, then by priority, 9 first, then by age", () => {
-  fc.assert(
+test("keys: ready keys sort idle last, then by priority, 9 first, then by age", async () => {
+  await fc.assert(
     fc.property(id, id, position, position, (first, second, a, b) => {
       const keyA = readyKey(first, a);
       const keyB = readyKey(first, { ...b, queue: a.queue });
@@ -134,8 +134,8 @@ test("keys: a queue's range holds nothing of a queue whose name goes on", () => 
   expect(inRange(readyRange("mail"), readyKey("a", at))).toBe(false);
 });
 
-test("keys: a sequence's time is the time it was made, and its floor is not above it", () => {
-  fc.assert(
+test("keys: a sequence's time is the time it was made, and its floor is not above it", async () => {
+  await fc.assert(
     fc.property(fc.ulid(), (sequence) => {
       const ms = sequenceTime(sequence);
       expect(sequenceFloor(ms) <= sequence).toBe(true);
@@ -153,8 +153,8 @@ test("keys: ids spread over all shards evenly", () => {
   for (const count of counts) expect(Math.abs(count - 1_000)).toBeLessThan(150);
 });
 
-test("keys: what is due is what a scan at that time names, to the millisecond", () => {
-  fc.assert(
+test("keys: what is due is what a scan at that time names, to the millisecond", async () => {
+  await fc.assert(
     fc.property(time, time, id, (dueAt, now, id) => {
       const key = dueKey(dueAt, id);
       expect(dueTime(key)).toBe(dueAt);
@@ -166,16 +166,16 @@ test("keys: what is due is what a scan at that time names, to the millisecond", 
   );
 });
 
-test("keys: due keys sort by time", () => {
-  fc.assert(
+test("keys: due keys sort by time", async () => {
+  await fc.assert(
     fc.property(time, time, id, id, (a, b, first, second) => {
       if (a !== b) expect(dueKey(a, first) < dueKey(b, second)).toBe(a < b);
     }),
   );
 });
 
-test("keys: a finished task is swept once its minute has passed", () => {
-  fc.assert(
+test("keys: a finished task is swept once its minute has passed", async () => {
+  await fc.assert(
     fc.property(time, time, id, (expireAt, now, id) => {
       const key = expireKey(expireAt, id);
       expect(idOfExpireKey(key)).toBe(id);

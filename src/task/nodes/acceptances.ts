@@ -187,7 +187,7 @@ export async function acceptCall(
     ...(offerer.isTakeover ? [] : [keyPresent(agentKey(agent))]),
   ];
   // The first commit assumes that there is no record. A later one replaces the one it has found.
-  for (let expectedRevision = 0; ; ) {
+  for (let expectedRevision = 0; ;) {
     const guards = [...preconditions, keyUnchanged(key, expectedRevision)];
     const writes = [
       put(key, encodeRecord(record)),

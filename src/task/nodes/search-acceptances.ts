@@ -5,7 +5,6 @@
  */
 
 import { shared } from "../../base/async/shared.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { acceptancesRange, parseAcceptanceKey } from "../keys/call-keys.ts";
@@ -27,5 +26,5 @@ export async function searchAcceptances(store: Store, id: string): Promise<Accep
 
 async function list(store: Store): Promise<Listing> {
   const { entries } = await listAll(store, acceptancesRange());
-  return groupBy(entries, ({ key }) => parseAcceptanceKey(key)?.id ?? "");
+  return Map.groupBy(entries, ({ key }) => parseAcceptanceKey(key)?.id ?? "");
 }

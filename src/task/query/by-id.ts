@@ -44,7 +44,7 @@ export async function* byId(listing: Listing): Slices {
   // With a filter by state, begin with a short read, which shows whether tasks are large.
   if (listing.states) keyLimits.unshift(TASK_KEYS_MAX);
   const candidates = new CandidateReader(listing);
-  for (let range: KeyRange | undefined = from; range; ) {
+  for (let range: KeyRange | undefined = from; range;) {
     if (candidates.readsStatesFirst) return yield* byState(listing, range, candidates);
     const read: TasksRead = await readTasks(reader, range, keyLimits.shift());
     candidates.weigh(read);
@@ -69,7 +69,7 @@ async function* byState(
   candidates: CandidateReader,
 ): Slices {
   const reader = new PageReader(store);
-  for (let range: KeyRange | undefined = from; range; ) {
+  for (let range: KeyRange | undefined = from; range;) {
     const read: TasksRead = await readTaskKeys(reader, range);
     const { revision, rest, groups } = read;
     for await (const task of candidates.check(candidatesOf(read))) {

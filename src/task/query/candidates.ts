@@ -80,7 +80,7 @@ export class CandidateReader {
   async *check<Given extends ListCandidate>(
     candidates: readonly Given[],
   ): AsyncGenerator<Given & CheckedTask, void> {
-    for (let from = 0; from < candidates.length; ) {
+    for (let from = 0; from < candidates.length;) {
       const batch = candidates.slice(from, from + this.#batchSize);
       const unread = batch.filter(({ id }) => !this.#checked.has(id));
       const wanted = this.readsStatesFirst ? await this.#filterByState(unread) : unread;
@@ -115,7 +115,7 @@ export class CandidateReader {
 
   /** Reads all tasks in the range, applies the filter, and caches the results. */
   async #read(store: Store, range: KeyRange): Promise<void> {
-    for (let rest: KeyRange | undefined = range; rest; ) {
+    for (let rest: KeyRange | undefined = range; rest;) {
       const read: TasksRead = await readTasks(store, rest);
       this.weigh(read);
       for (const { id, entries } of read.groups) {

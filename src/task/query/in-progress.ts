@@ -146,7 +146,7 @@ async function* inFlightCandidates(store: Store, after = IN_FLIGHT_CURSOR): Cand
  * tasks. So this finds each queue by its first key, and jumps over the plain shards.
  */
 async function* readyWithSteps(store: Store, { start, end }: KeyRange): Candidates {
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const [first] = (await store.range({ start: from, end }, { limit: 1, keysOnly: true })).entries;
     if (!first) return;
     const queue = first.key.split("/")[1] ?? "";

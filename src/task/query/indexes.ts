@@ -222,7 +222,7 @@ async function newestEntries(
 ): Promise<Entry[]> {
   const found: Entry[] = [];
   let spanMs = SPAN_MS_FIRST;
-  for (let until = untilMs; until > 0 && found.length < limit; ) {
+  for (let until = untilMs; until > 0 && found.length < limit;) {
     const since = Math.max(0, until - spanMs);
     const { entries, more } = await store.range(rangeOf(since, until), SPAN_PAGE);
     if (more && spanMs > 1) {

@@ -79,7 +79,7 @@ export async function prefixesIn(
   prefixOf: (key: string) => string,
 ): Promise<string[]> {
   const found: string[] = [];
-  for (let from = start; from < end; ) {
+  for (let from = start; from < end;) {
     const { entries } = await store.range({ start: from, end }, { limit: 1, keysOnly: true });
     const [entry] = entries;
     if (!entry) break;

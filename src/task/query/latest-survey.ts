@@ -78,7 +78,7 @@ export async function surveyKeys(listing: LatestListing): Promise<KeySurvey> {
   let revision: Revision | undefined;
   let range = listing.range;
   let limit: number | undefined = PROBE_KEYS;
-  for (let keys = 0; keys < KEYS_READ_MAX; ) {
+  for (let keys = 0; keys < KEYS_READ_MAX;) {
     const read = await readTaskKeys(reader, range, limit);
     revision ??= read.revision;
     keys += read.keys;

@@ -122,7 +122,7 @@ async function* listByTime(
   let keys = 0;
   let periodMs = PERIOD_MS_FIRST;
   let keysMax = Math.max(PERIOD_KEYS_FEW, PERIOD_KEYS_PER_TASK * listing.limit);
-  for (let untilMs = listing.afterTime.ms + 1; untilMs > 0; ) {
+  for (let untilMs = listing.afterTime.ms + 1; untilMs > 0;) {
     const beginMs = Math.min(untilMs, listing.now) - periodMs;
     // Once a period reaches back to the start of the oldest series, it covers all remaining time.
     const sinceMs = beginMs > oldestSkippedMs ? beginMs : 0;

@@ -40,7 +40,7 @@ export async function* replayCreated(
   range: KeyRange,
 ): AsyncGenerator<Created, void> {
   const revision = await currentRevision(store);
-  for (let revisions = REVISIONS_FIRST, changes = 0; changes * GROWTH < KEYS_READ_MAX; ) {
+  for (let revisions = REVISIONS_FIRST, changes = 0; changes * GROWTH < KEYS_READ_MAX;) {
     const wanted = Math.max(0, revision - revisions);
     const asked = { after: wanted, until: revision, silenceMs: SILENCE_MS };
     const replayed = await replay(store, clock, EVERYTHING, asked);

@@ -7,7 +7,6 @@
  * much more often than the other attempts, several tasks are affected, and a G-test (a statistical
  * test of two proportions) rules out chance.
  */
-import { groupBy } from "../../base/collections/group-by.ts";
 import { keepsFailing, type OutcomeCounts } from "../records/process-records.ts";
 import type { LiveWorker } from "./live-workers.ts";
 
@@ -44,7 +43,7 @@ export function clustersSharing(
   kind: "node" | "tag",
   all: readonly OutcomeRow[],
 ): FailureCluster[] {
-  return [...groupBy(all, (row) => row[kind] ?? "")].flatMap(([subject, rows]) => {
+  return [...Map.groupBy(all, (row) => row[kind] ?? "")].flatMap(([subject, rows]) => {
     const others = rows.map((row) => ({
       succeeded: row.othersSucceeded,
       failed: row.othersFailed,

@@ -3,7 +3,6 @@
  * copied into a record, an id or a group. It is read from the task as the reader may see it.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { printable, shortened } from "../../base/text/printable.ts";
 import type { TaskView } from "./view.ts";
 
@@ -38,7 +37,7 @@ export async function readLabels(
   read: (id: string) => Promise<Labelled | undefined>,
 ): Promise<Map<string, string>> {
   const labels = new Map<string, string>();
-  await mapConcurrent([...groupBy(tasks, ({ name }) => name).values()], async (ofType) => {
+  await mapConcurrent([...Map.groupBy(tasks, ({ name }) => name).values()], async (ofType) => {
     for (const { id } of ofType) {
       // A task that is damaged or cannot be redacted is still listed.
       const task = await read(id).catch(() => undefined);

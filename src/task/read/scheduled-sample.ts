@@ -8,7 +8,6 @@
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { interleave } from "../../base/collections/fair-share.ts";
-import { groupBy } from "../../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { prefixEnd } from "../../store/range.ts";
 import { sampleSize } from "../../store/sampling.ts";
@@ -64,7 +63,7 @@ export async function widenSample(
   const found = [...due];
   const limit = sampleSize(store, PROBE_SIZE);
   const periods = [{ start: dueRange(now).start, until: INSTANT_MS_MAX }];
-  for (let left = PROBES_MAX; left > 0 && periods.length > 0; ) {
+  for (let left = PROBES_MAX; left > 0 && periods.length > 0;) {
     const batch = periods.splice(0, left);
     left -= batch.length;
     const unreadPeriods = await mapConcurrent(batch, async ({ start, until }) => {
@@ -113,5 +112,5 @@ function recordsIn(entries: readonly Entry[]): DueRecord[] {
 function interleaveTypes(found: readonly DueRecord[]): DueRecord[] {
   const records = [...new Map(found.map((record) => [record.id, record])).values()];
   records.sort((a, b) => (a.id < b.id ? -1 : 1));
-  return interleave(groupBy(records, ({ name }) => name).values());
+  return interleave(Map.groupBy(records, ({ name }) => name).values());
 }

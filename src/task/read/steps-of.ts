@@ -36,7 +36,7 @@ export async function* tasksBelow(
       : { range: (range, options) => reader.range(range, { ...options, revision }) };
   const parents = new Set([id]);
   let limit = PAGE_FIRST;
-  for (let rest: ReturnType<typeof tasksRange> | undefined = tasksRange(`${id}/`); rest; ) {
+  for (let rest: ReturnType<typeof tasksRange> | undefined = tasksRange(`${id}/`); rest;) {
     const read = await readTasks(source, rest, limit);
     limit = RANGE_LIMIT_MAX;
     yield* descendantsAddingParents(read, parents);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../../test/support/extent.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
@@ -193,16 +193,19 @@ const whole: readonly (readonly [what: string, Decoder<object>, object])[] = [
   ],
 ];
 
-test.each(whole)("record members: a %s with any member of another kind is refused", (...each) => {
-  const [, decode, record] = each;
-  expect(decode(encodeRecord(record))).toBeTypeOf("object");
-  const members = fc.constantFrom(...Object.entries(record));
-  fc.assert(
-    fc.property(members, fc.jsonValue(), ([member, right], other) => {
-      fc.pre(other === null || typeof other !== typeof right);
-      const bytes = Buffer.from(JSON.stringify({ v: 1, ...record, [member]: other }));
-      expect(() => decode(bytes)).toThrow(RecordMalformedError);
-    }),
-    { seed: 37, numRuns: extent(40, 200) },
-  );
-});
+test.each(whole)(
+  "record members: a %s with any member of another kind is refused",
+  async (...each) => {
+    const [, decode, record] = each;
+    expect(decode(encodeRecord(record))).toBeTypeOf("object");
+    const members = fc.constantFrom(...Object.entries(record));
+    await fc.assert(
+      fc.property(members, fc.jsonValue(), ([member, right], other) => {
+        fc.pre(other === null || typeof other !== typeof right);
+        const bytes = Buffer.from(JSON.stringify({ v: 1, ...record, [member]: other }));
+        expect(() => decode(bytes)).toThrow(RecordMalformedError);
+      }),
+      { seed: 37, numRuns: extent(40, 200) },
+    );
+  },
+);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { RecordMalformedError } from "../../base/errors.ts";
 import {
@@ -89,7 +89,7 @@ test.each(kinds)("records: a %s comes back as it was written", (kind) => {
   expect(decoders[kind](encodeRecord(samples[kind]))).toMatchObject(samples[kind]);
 });
 
-test("records: any spec comes back as it was written, also out of a ready entry", () => {
+test("records: any spec comes back as it was written, also out of a ready entry", async () => {
   const any = fc.record(
     {
       id: fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._:@/-]{0,30}[a-z0-9]$/),
@@ -103,7 +103,7 @@ test("records: any spec comes back as it was written, also out of a ready entry"
     },
     { requiredKeys: ["id", "name", "queue", "priority", "createdAt", "sequence"] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(any, fc.nat(), (spec, attempt) => {
       const written = JSON.parse(JSON.stringify(spec));
       expect(decodeSpec(encodeRecord(spec))).toEqual(written);
@@ -126,7 +126,7 @@ test("records: what was read says its version once when it is written again", ()
   }
 });
 
-test("records: any state comes back as it was written", () => {
+test("records: any state comes back as it was written", async () => {
   const any = fc.record(
     {
       state: fc.constantFrom(...TASK_STATES),
@@ -139,7 +139,7 @@ test("records: any state comes back as it was written", () => {
     },
     { requiredKeys: ["state", "attempt", "at", "worker"] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(any, (state) => {
       const written = JSON.parse(JSON.stringify(state));
       expect(decodeState(encodeRecord(state))).toEqual(written);
@@ -147,24 +147,27 @@ test("records: any state comes back as it was written", () => {
   );
 });
 
-test.each(kinds)("records: whatever bytes are read as a %s, they are so or malformed", (kind) => {
-  const bytes = fc.oneof(
-    fc.uint8Array(),
-    json.map((value) => Buffer.from(JSON.stringify(value))),
-    fc.dictionary(fc.constantFrom(...Object.keys(samples[kind])), json).map((members) => {
-      return encodeRecord({ ...samples[kind], ...members });
-    }),
-  );
-  fc.assert(
-    fc.property(bytes, (bytes) => {
-      try {
-        decoders[kind](bytes);
-      } catch (error) {
-        expect(error).toBeInstanceOf(RecordMalformedError);
-      }
-    }),
-  );
-});
+test.each(kinds)(
+  "records: whatever bytes are read as a %s, they are so or malformed",
+  async (kind) => {
+    const bytes = fc.oneof(
+      fc.uint8Array(),
+      json.map((value) => Buffer.from(JSON.stringify(value))),
+      fc.dictionary(fc.constantFrom(...Object.keys(samples[kind])), json).map((members) => {
+        return encodeRecord({ ...samples[kind], ...members });
+      }),
+    );
+    await fc.assert(
+      fc.property(bytes, (bytes) => {
+        try {
+          decoders[kind](bytes);
+        } catch (error) {
+          expect(error).toBeInstanceOf(RecordMalformedError);
+        }
+      }),
+    );
+  },
+);
 
 test.each(kinds.filter((kind) => kind !== "meta"))("records: a %s of another version", (kind) => {
   const later = Buffer.from(JSON.stringify({ ...samples[kind], v: 5 }));

@@ -114,7 +114,7 @@ export function removalOf(task: StoredTask, also: readonly Write[] = []): TreeRe
 
 /** Removes a tree, unless one of its tasks is active or a guard fails. */
 export async function removeTree(store: Store, tree: TreeRemoval): Promise<RemovedTree> {
-  for (const removal = removingTree(store, tree); ; ) {
+  for (const removal = removingTree(store, tree); ;) {
     const { done, value } = await removal.next();
     if (done) return value;
   }

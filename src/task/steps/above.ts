@@ -57,7 +57,7 @@ const NONE: readonly never[] = [];
 /** The ids on the path from `top` down to its descendant `id`, without `top` and with `id`. */
 export function tasksBetween(top: string, id: string): readonly string[] {
   const ids: string[] = [];
-  for (let end = top.length; end < id.length; ) {
+  for (let end = top.length; end < id.length;) {
     const next = id.indexOf("/", end + 1);
     end = next < 0 ? id.length : next;
     ids.push(id.slice(0, end));

@@ -7,7 +7,6 @@
  * *receipt*. If the worker refuses a chunk, it sends a receipt with the error, and the attempt
  * fails.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { nextTurn, systemClock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
@@ -29,7 +28,7 @@ export class RunnerStreams {
   readonly #send: (report: ChunkReport) => void;
   #bytesSinceReceipt = 0;
   /** Set while the handler has to wait for a receipt, which resolves it. */
-  #writable: Deferred<void> | undefined;
+  #writable: PromiseWithResolvers<void> | undefined;
   /** The error with which the worker has refused a chunk. All later writes throw it. */
   #workerError: Error | undefined;
 
@@ -45,7 +44,7 @@ export class RunnerStreams {
       if (this.#workerError) throw this.#workerError;
       this.#bytesSinceReceipt += json.length + MESSAGE_BYTES;
       const waits = this.#bytesSinceReceipt >= WINDOW_BYTES && !this.#writable;
-      if (waits) this.#writable = createDeferred();
+      if (waits) this.#writable = Promise.withResolvers();
       this.#send({ kind: "chunk", name, json, waits });
       return this.#writable?.promise;
     };

@@ -11,7 +11,6 @@
  * (`runner-guard.ts`).
  */
 
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { publish } from "../../base/events/events.ts";
 import { warnOfLostGetters } from "../../base/events/lost-getters.ts";
 import { warnOfMistake } from "../../base/events/mistakes.ts";
@@ -52,7 +51,7 @@ export type KillReason = "recycled" | "idle" | "stopped" | "crashed" | "late" | 
 
 interface PendingRequest {
   readonly message: ToRunner;
-  readonly answer: Deferred<RunnerAnswer>;
+  readonly answer: PromiseWithResolvers<RunnerAnswer>;
   /** Receives the handler's progress, log lines, costs and stream chunks. */
   readonly report: (report: Report) => void;
 }
@@ -70,7 +69,7 @@ export class Runner {
   readonly #clock: Clock;
   /** The thread or process. `hold(true)` lets it keep the worker's process alive while it works. */
   readonly #body: RunnerBody;
-  readonly #ended: Deferred<void> = createDeferred<void>();
+  readonly #ended: PromiseWithResolvers<void> = Promise.withResolvers<void>();
   #ready = false;
   #request: PendingRequest | undefined;
   #abortBeforeReady: AbortReason | undefined;
@@ -144,7 +143,7 @@ export class Runner {
   }
 
   #sendRequest(message: ToRunner, report: (report: Report) => void): Promise<RunnerAnswer> {
-    const answer = createDeferred<RunnerAnswer>();
+    const answer = Promise.withResolvers<RunnerAnswer>();
     if (this.#end) return Promise.reject(this.#errorOfEnd(this.#end));
     this.#request = { message, answer, report };
     this.#body.hold(true);

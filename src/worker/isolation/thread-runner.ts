@@ -27,7 +27,7 @@ export function startThreadRunner(memoryBytes: number, events: RunnerBodyEvents)
     port = message.etaskPort;
     port.on("message", (message: FromRunner) => events.message(message)).unref();
   });
-  thread.on("error", (thrown) => {
+  thread.on("error", (thrown: Error) => {
     error = thrown;
   });
   thread.once("exit", (code) => {

@@ -19,7 +19,6 @@
  * grace ends, and whenever the claim changes.
  */
 
-import { createDeferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { within } from "../../base/async/within.ts";
@@ -60,7 +59,7 @@ export class Rescuer {
   readonly #vanished = new Map<string, { readonly at: number; readonly known?: WorkerRecord }>();
   /** The vanished workers whose tasks were spared, with their last records. */
   readonly #spared = new Map<string, WorkerRecord | undefined>();
-  readonly #hasSpared = createDeferred<void>();
+  readonly #hasSpared = Promise.withResolvers<void>();
   readonly #audits: AuditWhenChanged;
   #nextAuditAt = 0;
 

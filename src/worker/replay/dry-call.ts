@@ -12,6 +12,7 @@ import { untilOver } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { copyJson } from "../../base/values/json.ts";
+import { handlers } from "../../task/attempts/attempt-here.ts";
 import type { Host } from "../../task/define/bindings.ts";
 import { addedHeaders } from "../../task/define/headers.ts";
 import {
@@ -25,7 +26,6 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { AttemptContext, type ContextRun } from "../run/attempt-context.ts";
 import { checkedInput } from "../run/call-handler.ts";
-import { runWithoutAttempt } from "../run/unhandled-errors.ts";
 import { earlierCallGotFurther, pauseAfterThrow } from "../steps/engine/pause.ts";
 import { EnqueueNotes } from "../steps/enqueues/enqueue-notes.ts";
 import { type NotingRun, ReplayableHandler } from "../steps/enqueues/replayable-handler.ts";
@@ -73,7 +73,7 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   host.isCalling = true;
   host.calledIn = currentMicrotasks();
   const here = new ReplayableHandler(notingRunOf(host), context.app.host.place, "");
-  const running = runWithoutAttempt(here, host.giveUp, () => runTask(task, input, context));
+  const running = handlers.run(here, () => runTask(task, input, context));
   host.isCalling = false;
   if (undos) return replayForUndos(host, running);
   const result = await running;

@@ -4,7 +4,6 @@
  * handler's context beforehand, may add headers to it, and is told the outcome afterwards.
  */
 
-import { createDeferred } from "../../base/async/deferred.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { addedHeaders } from "../../task/define/headers.ts";
 import {
@@ -36,7 +35,7 @@ export async function runStagesInMiddleware(
       context.headers = { ...(added.traceparent ? untraced : context.headers), ...added };
       if (added.traceparent) run.attempt = { ...run.attempt, trace: added.traceparent };
     };
-    const report = createDeferred<AttemptReport>();
+    const report = Promise.withResolvers<AttemptReport>();
     // This is called once the outcome is stored, which is after this function returns.
     run.reportToMiddleware = report.resolve;
     const stages = () => runStages(run, deps, context);

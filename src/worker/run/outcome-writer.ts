@@ -18,7 +18,6 @@
  * superfluous entry does no harm; see `broker/moves/expiry.ts`.
  */
 
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { inMicrotask } from "../../base/async/microtasks.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
@@ -43,7 +42,7 @@ const BYTES_MAX = 65_536;
 interface Waiting {
   /** The part that ends the attempt, and the data for its expiry entry. */
   readonly ending: EndPartWithExpiry;
-  readonly answered: Deferred<PartResult>;
+  readonly answered: PromiseWithResolvers<PartResult>;
 }
 
 /** Writes the outcomes of one worker. */
@@ -70,7 +69,7 @@ export class OutcomeWriter {
    * @throws the store's error when that is final, or when `giveUp` has aborted.
    */
   commit(ending: EndPartWithExpiry): Promise<PartResult> {
-    const answered = createDeferred<PartResult>();
+    const answered = Promise.withResolvers<PartResult>();
     // More guards mean that a workflow's step checks its siblings, to see whether it is the last.
     // They may end at the same moment, and no part may read what another part of the same call
     // writes. So send it alone.

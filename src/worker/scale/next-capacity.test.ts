@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   type Capacity,
@@ -84,8 +84,8 @@ const moment = fc.record({
   host: fc.constantFrom<HostAllows>("more", "same", "fewer"),
 });
 
-test("property: it stays within its bounds and changes for a reason alone", () => {
-  fc.assert(
+test("property: it stays within its bounds and changes for a reason alone", async () => {
+  await fc.assert(
     fc.property(bounds, fc.array(moment, { maxLength: 120 }), (given, moments) => {
       let before = given.min;
       let fullFor = 0;

@@ -13,7 +13,6 @@
  * creates a batch or rewrites the head, so a duplicate of the commit fails its conditions.
  * Deletions need no condition, because no key is ever used again.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { outside } from "../../base/events/outside.ts";
@@ -105,7 +104,7 @@ type Change =
   | { readonly is: "copy"; readonly part: LoggedPart; readonly from: LoggedPart }
   | { readonly is: "copied"; readonly part: LoggedPart; readonly value: Uint8Array }
   | { readonly is: "record" | "reset"; readonly part: LoggedPart; readonly fields: Fields }
-  | { readonly is: "flush"; readonly done: Deferred<void> };
+  | { readonly is: "flush"; readonly done: PromiseWithResolvers<void> };
 
 type Fields = Partial<StreamPartRecord>;
 
@@ -272,7 +271,7 @@ export class StreamLog {
   #whenStored(): Promise<void> {
     if (this.failure) return Promise.reject(this.failure);
     if (!this.#isWriting && this.head === this.#storedHead) return Promise.resolve();
-    const done = createDeferred<void>();
+    const done = Promise.withResolvers<void>();
     this.#enqueue({ is: "flush", done });
     return done.promise;
   }

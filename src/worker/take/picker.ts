@@ -13,7 +13,6 @@
  * one should take it. `taking-source.ts` explains `order`, `level` and `claimAbove`.
  */
 
-import { groupBy } from "../../base/collections/group-by.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -116,7 +115,7 @@ export class Picker {
       return free > 0 || (free === 0 && tally.hasBatchSpace(queue));
     };
     const openSources = () => followers.filter(({ queue }) => isOpen(queue));
-    const openQueues = () => groupBy(openSources(), ({ queue }) => queue);
+    const openQueues = () => Map.groupBy(openSources(), ({ queue }) => queue);
     let queues = openQueues();
     const picked = new Map<string, Picked>();
     const tasksMax = pickedMax(this.#deps.store);

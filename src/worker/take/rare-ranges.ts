@@ -10,7 +10,6 @@
  * The first read covers the whole queue. If that is empty, the worker need not read each shard.
  */
 import { onAbort } from "../../base/async/aborted.ts";
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { RangeFollower } from "../../coordination/follower.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
@@ -32,7 +31,7 @@ export class RareRanges {
   readonly #deps: RareRangesDeps;
   /** The start keys of the open ranges. */
   readonly #open = new Set<string>();
-  readonly #firstReads = new Map<string, Deferred<Revision | undefined>>();
+  readonly #firstReads = new Map<string, PromiseWithResolvers<Revision | undefined>>();
 
   constructor(deps: RareRangesDeps) {
     this.#deps = deps;
@@ -73,8 +72,8 @@ export class RareRanges {
     await Promise.all(loops);
   }
 
-  #firstReadOf(queue: string): Deferred<Revision | undefined> {
-    const read = this.#firstReads.get(queue) ?? createDeferred();
+  #firstReadOf(queue: string): PromiseWithResolvers<Revision | undefined> {
+    const read = this.#firstReads.get(queue) ?? Promise.withResolvers();
     this.#firstReads.set(queue, read);
     return read;
   }

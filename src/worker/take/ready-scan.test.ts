@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { put } from "../../store/part.ts";
@@ -81,9 +81,9 @@ const positions = fc
     });
   });
 
-test("scan: its pages hold every key exactly once and in order, in a bounded number of reads", () =>
-  fc.assert(
-    fc.asyncProperty(positions, fc.integer({ min: 1, max: 70 }), async (positions, limit) => {
+test("scan: its pages hold every key exactly once and in order, in a bounded number of reads", async () =>
+  await fc.assert(
+    fc.property(positions, fc.integer({ min: 1, max: 70 }), async (positions, limit) => {
       const keys = keysAt(positions);
       const { readAll, ranges } = await setup(keys);
       const { found, pages } = await readAll(limit);

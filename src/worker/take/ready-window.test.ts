@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { KeyRange } from "../../store/range.ts";
@@ -148,8 +148,8 @@ const step = fc.oneof(
   fc.constant({ kind: "restart" as const, position: 0 }),
 );
 
-test("window: it is the head of the shard below its horizon, whatever happens", () => {
-  fc.assert(
+test("window: it is the head of the shard below its horizon, whatever happens", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const window = new ReadyWindow(RANGE, CAPACITY);
       const shard = new NaiveShard();

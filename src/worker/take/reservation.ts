@@ -23,7 +23,6 @@
  * Two things end by themselves: a handler leaves its slot when it ends (`slot-handle.ts`), and the
  * permits that a task's state names go with the commit of its outcome.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -78,7 +77,7 @@ export class Reservation implements SlotWaiter {
   #attempt: Attempt | undefined;
   #stopKeepingLease: (() => void) | undefined;
   /** Set if one slot waits for this task. Resolves to whether it is at its old position again. */
-  #requeued: Deferred<boolean> | undefined;
+  #requeued: PromiseWithResolvers<boolean> | undefined;
   /** Only under a rate limit or a budget: the margin, and when the task was picked and taken. */
   readonly #rateLimitTimes:
     | { readonly marginMs: number; readonly pickedAt: number; takenAt: number }
@@ -216,7 +215,7 @@ export class Reservation implements SlotWaiter {
   }
 
   #untilBack(): Promise<void> {
-    this.#requeued = createDeferred();
+    this.#requeued = Promise.withResolvers();
     return this.#deps.returning.untilBack(this.entry, this.#requeued.promise);
   }
 

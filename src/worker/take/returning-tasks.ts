@@ -2,7 +2,6 @@
  * Tells when a task that this worker has given back is in its window again. The store answers the
  * commit before the watch shows the task, and until then the worker would pick a later task first.
  */
-import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { readyOrder } from "../../task/keys/ready-keys.ts";
@@ -14,7 +13,7 @@ export const SHOWN_MS_MAX = 1_000;
 interface Returning {
   /** The entry from which the task was taken. */
   readonly taken: EntryVersion;
-  readonly shown: Deferred<void>;
+  readonly shown: PromiseWithResolvers<void>;
 }
 
 /** The tasks that are on their way back to the windows of one worker. */
@@ -36,7 +35,7 @@ export class ReturningTasks {
   async untilBack(taken: ReadyEntry, requeuing: Promise<boolean>): Promise<void> {
     if (this.#hasPeerFor(taken)) return void (await requeuing);
     const order = readyOrder(taken.key);
-    const shown = createDeferred<void>();
+    const shown = Promise.withResolvers<void>();
     this.#tasks.set(order, { taken, shown });
     if (await requeuing) {
       const cancelTimer = this.#clock.after(SHOWN_MS_MAX, () => shown.resolve());

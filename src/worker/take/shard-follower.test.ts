@@ -1,5 +1,4 @@
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../base/async/deferred.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { enqueuePart } from "../../broker/enqueue/enqueue.ts";
@@ -29,8 +28,8 @@ async function enqueue(store: Store, specs: readonly SpecRecord[]): Promise<void
 describe("shard follower", () => {
   test("a task put while a scan is under way is not forgotten", async () => {
     await using inner = openMemoryStore({ clock: systemClock });
-    const held = createDeferred<void>();
-    const answered = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
+    const answered = Promise.withResolvers<void>();
     let holds = false;
     const store: Store = new Proxy(inner, {
       get: (target, name) => {
@@ -47,7 +46,7 @@ describe("shard follower", () => {
     const specs = specsOfOneShard(3 * CAPACITY);
     const last = specs.pop() as SpecRecord;
     await enqueue(store, specs);
-    let changes = createDeferred<void>();
+    let changes = Promise.withResolvers<void>();
     const runtime = { clock: systemClock, random: systemRandom };
     const follower = new ShardFollower(
       {
@@ -81,7 +80,7 @@ describe("shard follower", () => {
     holds = true;
     const scan = follower.refill();
     await answered.promise;
-    changes = createDeferred<void>();
+    changes = Promise.withResolvers<void>();
     await enqueue(store, [last]);
     await changes.promise;
     held.resolve();

@@ -62,7 +62,7 @@ export async function untilEmpty(deps: UntilEmptyDeps): Promise<WorkerReport["re
   const { runtime, stop } = deps;
   const { clock } = runtime;
   const check = new EmptinessCheck(deps);
-  for (let usableAt = clock.monotonic(); !stop.aborted; ) {
+  for (let usableAt = clock.monotonic(); !stop.aborted;) {
     try {
       const reason = await check.once();
       if (reason) return reason;

@@ -1,7 +1,6 @@
 /** Advice in words about tasks that wait or hang. Some extend the case of their command. */
 
 import { expect } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { CHANGES } from "../../../src/broker/why/changes.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
@@ -106,7 +105,7 @@ export const WAITING_STEPS: TaskStepCases<
   async restartHungWorker(stage, step) {
     const deploy = await startDeploys(stage);
     // The handler ignores its signal, and ends only with its process.
-    const exit = createDeferred<void>();
+    const exit = Promise.withResolvers<void>();
     const job = defineTask({
       name: "job",
       queue: SHOP,

@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import {
   type AgentCall,
   type CallAbortedError,
@@ -27,7 +26,7 @@ const format = rpcTask({
 
 /** Says when it was called, and goes on until it is told to stop. */
 function createHeld() {
-  const called = createDeferred<AgentCall>();
+  const called = Promise.withResolvers<AgentCall>();
   const held = async (_input: unknown, call: AgentCall) => {
     called.resolve(call);
     await aborted(call.signal);
@@ -94,7 +93,7 @@ describe.each(stores)("calls on %s:", (_name, open) => {
   test("a task whose agent is not there waits, and says for what", async () => {
     await using fleet = await openFleet([format], open);
     const handle = await format.delay({ node: "node-1", device: "sdb" });
-    const waiting = createDeferred<unknown>();
+    const waiting = Promise.withResolvers<unknown>();
     const watching = new AbortController();
     for await (const view of handle.watch({ signal: watching.signal })) {
       if (view.state !== "scheduled") continue;
@@ -207,7 +206,7 @@ test("call: a time limit reaches the method", async () => {
 test("call: a method that returns although it was told to stop has succeeded", async () => {
   const slow = rpcTask<void>({ name: "slow", agent: "node-1", method: "slow" });
   await using fleet = await openFleet([slow]);
-  const called = createDeferred<void>();
+  const called = Promise.withResolvers<void>();
   await fleet.agent({
     methods: {
       slow: async (_input, { signal }) => {

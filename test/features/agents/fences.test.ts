@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { createDeferred, type Deferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import {
   type Agent,
@@ -16,17 +15,17 @@ import { RawCaller, secretOf } from "./support/raw-call.ts";
 /** An agent whose method `x` ends when the test says so; deaf to its signal. */
 async function openAgent(options: Partial<AgentOptions> = {}) {
   const opened = await openMemory();
-  const calls: { call: AgentCall; end: Deferred<unknown> }[] = [];
+  const calls: { call: AgentCall; end: PromiseWithResolvers<unknown> }[] = [];
   let running = 0;
   let runningMax = 0;
-  let changed = createDeferred<void>();
+  let changed = Promise.withResolvers<void>();
   const x = async (_input: unknown, call: AgentCall) => {
-    const end = createDeferred<unknown>();
+    const end = Promise.withResolvers<unknown>();
     calls.push({ call, end });
     running += 1;
     runningMax = Math.max(running, runningMax);
     changed.resolve();
-    changed = createDeferred<void>();
+    changed = Promise.withResolvers<void>();
     try {
       return await end.promise;
     } finally {
@@ -50,7 +49,7 @@ async function openAgent(options: Partial<AgentOptions> = {}) {
     /** Waits for the handler of the call of that number. */
     begun: async (index: number) => {
       while (calls.length <= index) await changed.promise;
-      return calls[index] as { call: AgentCall; end: Deferred<unknown> };
+      return calls[index] as { call: AgentCall; end: PromiseWithResolvers<unknown> };
     },
     [Symbol.asyncDispose]: async () => {
       for (const { end } of calls) end.resolve(undefined);

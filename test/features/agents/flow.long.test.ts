@@ -1,7 +1,6 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { LOG_BYTES_MAX } from "../../../src/kinds/rpc/call-log.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import type { CallEvent } from "../../../src/kinds/rpc/protocol.ts";
@@ -34,8 +33,8 @@ async function usedBytes(): Promise<number> {
 test("flow: a thousand calls at once to one agent all end well, in bounded memory", async () => {
   const task = rpcTask<{ n: number }>({ name: "n", agent: "node-1", method: "n" });
   await using fleet = await openFleet([task], openMemory, CALLS);
-  const gate = createDeferred<void>();
-  const all = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
+  const all = Promise.withResolvers<void>();
   let running = 0;
   const agent = await fleet.agent({
     methods: {
@@ -75,7 +74,7 @@ test("flow: thousands of short calls share one connection, and none resets it", 
 
 test("flow: a method that tells more than is taken keeps the newest, and little of it", async () => {
   await using opened = await openMemory();
-  const flooded = createDeferred<void>();
+  const flooded = Promise.withResolvers<void>();
   const line = "x".repeat(1_000);
   const x = async (_input: unknown, call: AgentCall) => {
     for (let count = 1; count <= FLOOD; count += 1) {

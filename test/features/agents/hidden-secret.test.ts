@@ -2,7 +2,6 @@
 import { inspect } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { Events } from "../../../src/base/events/event-payloads.ts";
 import { LOG_LINES } from "../../../src/base/events/event-texts.ts";
 import { listen } from "../../../src/base/events/events.ts";
@@ -36,7 +35,7 @@ test("no view, command, event, error or other record shows an agent's secret", a
   const work = rpcTask({ name: "work", agent: "node-7", method: "work" });
   await using app = await createApp({ store: sandbox.store, tasks: [work], logger: false });
   using metrics = createMetrics(app);
-  const [begun, ended] = [createDeferred<AgentCall>(), createDeferred<void>()];
+  const [begun, ended] = [Promise.withResolvers<AgentCall>(), Promise.withResolvers<void>()];
   const serve = (_input: unknown, call: AgentCall) => {
     begun.resolve(call);
     return ended.promise;

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type AgentCall, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import type { CallRequest } from "../../../src/kinds/rpc/protocol.ts";
 import { HANG_MS } from "../../support/hang.ts";
@@ -13,7 +12,7 @@ const FIRST = { keep: true, edition: "1.1", outcomes: 1 } as const;
 async function openAgent() {
   const touch = rpcTask<void, number>({ name: "x", agent: "node-1", method: "x" });
   const fleet = await openFleet([touch]);
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   let calls = 0;
   const agent = await fleet.agent({
     methods: {

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
@@ -17,7 +16,7 @@ const KEY = agentKey("node-1");
 
 /** A way to the store on which the answer to an agent's registration is late. */
 class LateStore extends PassingStore {
-  readonly answer = createDeferred<void>();
+  readonly answer = Promise.withResolvers<void>();
 
   override async commit(parts: readonly Part[]) {
     const results = await this.below.commit(parts);
@@ -29,7 +28,7 @@ class LateStore extends PassingStore {
 
 /** Tells when an agent waits for its name. */
 class WatchedStore extends PassingStore {
-  readonly waits = createDeferred<void>();
+  readonly waits = Promise.withResolvers<void>();
 
   override watch(range: KeyRange, options: WatchOptions) {
     if (range.start === KEY) this.waits.resolve();
@@ -51,7 +50,7 @@ test("registering: an agent serves from the moment in which it can be found", as
 test("registering: the next life knows what the last one did while it waited for the name", async () => {
   const reboot = rpcTask({ name: "reboot", agent: "node-1", method: "reboot" });
   await using fleet = await openFleet([reboot]);
-  const [called, goOn] = [createDeferred<void>(), createDeferred<void>()];
+  const [called, goOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let calls = 0;
   const methods = {
     reboot: async (_input: unknown, call: AgentCall) => {

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../../src/base/errors.ts";
 import { type AgentChoice, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { listAgents } from "../../../src/kinds/rpc/list-agents.ts";
@@ -64,9 +63,9 @@ test("routing: labels choose any live agent that has them all", async () => {
 test("routing: of several agents the one with the fewest calls is chosen", async () => {
   const task = defineRouted({ labels: {} });
   await using fleet = await openFleet([task]);
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const counts = new Map<string, number>();
-  const all = createDeferred<void>();
+  const all = Promise.withResolvers<void>();
   const names = ["a", "b", "c"];
   for (const name of names) {
     const whoami = async () => {

@@ -1,6 +1,5 @@
 import { expect, test, vi } from "vitest";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { nextTurn, systemClock } from "../../../src/base/time/clock.ts";
 import { defineTask } from "../../../src/index.ts";
 import { type AgentCall, type AgentChoice, rpcTask } from "../../../src/kinds/rpc/index.ts";
@@ -123,7 +122,7 @@ function defineIdle() {
   const scrub = rpcTask({ name: "scrub", agent: "node-1", method: "scrub", ...give });
   const format = rpcTask({ name: "format", agent: "node-1", method: "format" });
   const told: string[] = [];
-  const [scrubs, formats] = [createDeferred<void>(), createDeferred<void>()];
+  const [scrubs, formats] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const methods = {
     scrub: async (_: unknown, { signal }: AgentCall) => {
       told.push("scrub begins");
@@ -180,7 +179,7 @@ test("waiting: an agent that takes one call at a time lets an idle one give way"
 test.each(stores)("waiting: on %s, tasks of a busy agent take nobody's place", async (_, open) => {
   const touch = defineTouch("node-1");
   await using fleet = await openFleet([touch], open, 3);
-  const end = createDeferred<number>();
+  const end = Promise.withResolvers<number>();
   await fleet.agent({ callsMax: 1, methods: { touch: () => end.promise } });
   const handles = await touch.delayMany(Array.from({ length: 20 }, (_each, n) => ({ n })));
   await vi.waitUntil(async () => (await callsIn(fleet.store)) === 19, { timeout: HANG_MS });

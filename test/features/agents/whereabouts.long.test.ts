@@ -1,5 +1,4 @@
 import { expect, test, vi } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { redactionFor } from "../../../src/dashboard/redaction.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { HANG_MS } from "../../support/hang.ts";
@@ -18,7 +17,7 @@ const reader = redactionFor({ rights: new Set(["read"]), user: "anna" }, undefin
 
 test("whereabouts: a task tells which agent has it, and had each attempt", async () => {
   await using fleet = await openFleet([format]);
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const run = async (_: unknown, { attempt }: { attempt: number }) => {
     if (attempt === 1) throw new Error("The disk is busy.");
     await gate.promise;
@@ -75,7 +74,7 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
 
 test("whereabouts: a task that waits for an agent that is full says so", async () => {
   await using fleet = await openFleet([format]);
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   await fleet.agent({ name: "node-7", callsMax: 1, methods: { format: () => gate.promise } });
   const both = await format.delayMany([{ node: "node-7" }, { node: "node-7" }]);
   const waiting = await Promise.any(
@@ -99,7 +98,7 @@ test("whereabouts: an attempt that waited at the agent for an older one says so"
     retry: { attempts: 2, delay: 1 },
   });
   await using fleet = await openFleet([deaf]);
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   await fleet.agent({ name: "node-7", methods: { deaf: () => gate.promise } });
   const { error } = (await (await deaf.delay()).settle(WAIT)) as { error?: Error };
   gate.resolve();

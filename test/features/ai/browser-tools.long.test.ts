@@ -1,7 +1,6 @@
 /** Browser tools with the SDK's own chat. */
 import * as ai from "ai";
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { browserCallsIn } from "../../../src/client/chat-stream.ts";
 import { writtenChunks } from "../../../src/dashboard/feed/approval.ts";
 import { browserAgent } from "./browser-agent.ts";
@@ -64,7 +63,7 @@ describe("browser tools in a page", () => {
   });
 
   test("a reload does not run an answered call, even before a worker has read it", async () => {
-    const [awake, end] = [createDeferred<void>(), createDeferred<void>()];
+    const [awake, end] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     let hold: Promise<void> | undefined;
     const agent = browserAgent();
     await using served = await serveChat(async (ctx, turn) => {

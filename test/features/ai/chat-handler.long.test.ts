@@ -5,7 +5,6 @@ import type { AddressInfo } from "node:net";
 import type * as ai from "ai";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { runAgent } from "../../../src/ai/index.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { TURN_FAILED } from "../../../src/client/chat-turn.ts";
 import { type ChatHandlerOptions, ChatRefusedError } from "../../../src/dashboard/index.ts";
 import { FinalError } from "../../../src/index.ts";
@@ -87,12 +86,12 @@ describe("approvals and failures", () => {
         return "ada";
       };
       await using served = await serveChat(agent(), { handler: { authorize } });
-      let idle = createDeferred<void>();
+      let idle = Promise.withResolvers<void>();
       const onFinish = ({ isAbort }: { isAbort: boolean }) => isAbort && idle.resolve();
       const tab = served.open({ init: { sendAutomaticallyWhen: rule, onFinish } });
       await tab.sendMessage({ text: "mail mail" });
       const [first = "", second = ""] = tab.approvals();
-      idle = createDeferred<void>();
+      idle = Promise.withResolvers<void>();
       await tab.addToolApprovalResponse({ id: first, approved: true });
       await idle.promise;
       expect([posts, tab.status, tab.errors]).toEqual([["send", "answer"], "ready", []]);
@@ -132,7 +131,7 @@ describe("refusals", () => {
   test.for(["new", "edited"])(
     "a refused %s message leaves the running answer alone",
     async (kind) => {
-      const end = createDeferred<void>();
+      const end = Promise.withResolvers<void>();
       let starts = 0;
       await using served = await serveChat(agent(modelOf("Hi", () => end.promise)), {
         handler: { allowEdits: true },

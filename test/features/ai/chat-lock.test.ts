@@ -1,6 +1,5 @@
 /** Two chat handlers on one store. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createChatHandler, type UserMessage } from "../../../src/dashboard/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -50,7 +49,7 @@ async function serverOf(world: World, rows: UserMessage[]) {
     },
     /** Holds a request in one of the application's functions. The result lets it finish. */
     async hold(name: "history" | "start", request: () => Promise<number>) {
-      const [reached, released] = [createDeferred<void>(), createDeferred<void>()];
+      const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       holds.set(name, () => {
         holds.clear();
         reached.resolve();

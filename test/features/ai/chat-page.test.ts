@@ -1,7 +1,6 @@
 /** Pages that are out of date, and pages as users of the SDK write them. */
 import * as ai from "ai";
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { CHAT_CHANGED } from "../../../src/client/chat-sends.ts";
 import type { ChatHandlerOptions } from "../../../src/dashboard/index.ts";
 import { browserAgent } from "./browser-agent.ts";
@@ -45,7 +44,7 @@ describe("a tab that hears of no changes", () => {
   });
 
   test("does not overwrite an edit whose answer is still running", async () => {
-    const end = createDeferred<void>();
+    const end = Promise.withResolvers<void>();
     const model = modelOf("Hi", (said) => (said.includes("Slow") ? end.promise : undefined));
     await using served = await serveChat(agent(model), setup);
     const { stale, other } = await tabsOf(served);
@@ -85,7 +84,7 @@ async function answer(tab: Tab, screen: string, tool = "locate") {
 
 describe("a new transport in each render", () => {
   test("shows an answer once in each of two chats with one id, which may edit it", async () => {
-    const end = createDeferred<void>();
+    const end = Promise.withResolvers<void>();
     const setup = { createChat, handler: { allowEdits: true } };
     await using served = await serveChat(agent(modelOf("Hi", () => end.promise)), setup);
     const finishes: string[] = [];

@@ -3,7 +3,6 @@ import type * as ai from "ai";
 import express from "express";
 import { describe, expect, test } from "vitest";
 import { runAgent } from "../../../src/ai/index.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { TURN_FAILED } from "../../../src/client/chat-turn.ts";
 import { type ChatHandlerOptions, createTaskFeed } from "../../../src/dashboard/index.ts";
@@ -15,7 +14,7 @@ import { type Answer, SECRET, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
 
 const poll = <T>(read: () => T) => expect.poll(read);
-const gate = () => createDeferred<void>();
+const gate = () => Promise.withResolvers<void>();
 
 async function write(ctx: TaskContext, ...chunks: readonly object[]): Promise<void> {
   for (const chunk of chunks) await ctx.stream("chat").write(chunk);

@@ -1,7 +1,6 @@
 /** The main rules of agents and chats. The long files beside this one use the real providers. */
 import type * as ai from "ai";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { approvalSignal, chatChunks } from "../../../src/client/chat-stream.ts";
 import { ChatRefusedError } from "../../../src/dashboard/index.ts";
 import { defineSignal, defineTask } from "../../../src/index.ts";
@@ -47,7 +46,7 @@ test("runAgent: a tool waits for its approval through a restart, and no call rep
 });
 
 test("chat: a second tab joins an answer, and Stop saves the text so far", async () => {
-  const never = createDeferred<void>().promise;
+  const never = Promise.withResolvers<void>().promise;
   await using served = await serveChat(agent(modelOf("Hi", () => never)), { createChat });
   const first = served.open();
   void first.sendMessage({ text: "Hello" });

@@ -2,7 +2,6 @@
 import { isStepCount, Output, smoothStream, ToolLoopAgent, tool } from "ai";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { Reply } from "./mock-api.ts";
 import { APIS, modelAt, PROMPT, startTurn, textOf, withProviders } from "./support.ts";
 
@@ -133,7 +132,7 @@ test("a transform changes both the live text and the result", async () => {
 
 test("a model that prepareStep names by its id is a step too", async () => {
   const prepareStep = ({ stepNumber }: { stepNumber: number }) => stepNumber > 0 && { model: "b" };
-  const { promise: hold, resolve } = createDeferred<void>();
+  const { promise: hold, resolve } = Promise.withResolvers<void>();
   const script = [{ ...LOOK, hold }, { text: "Half", fault: "cut" as const }, { text: "Done" }];
   await using turn = await startTurn(script, { call: { tools: { look }, prepareStep } });
   const other = await modelAt(turn.mock.url, "anthropic", "b");

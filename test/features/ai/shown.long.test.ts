@@ -4,7 +4,6 @@ import * as ai from "ai";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { messageWriter, type RunAgentOptions, runAgent, taskTool } from "../../../src/ai/index.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createApp, defineTask, type TaskContext } from "../../../src/index.ts";
 import { createSeededRandom, runHandler, testApp } from "../../../src/testing/index.ts";
 import { scriptedModel } from "./scripted-model.ts";
@@ -62,7 +61,11 @@ describe.each(SEEDS)("seed %i", (seed) => {
     const some = <T>(make: () => T) => Array.from({ length: 1 + upTo(3) }, make);
     const script = some(() => some(() => KINDS[upTo(KINDS.length)] as string));
     const sendReasoning = upTo(2) === 0;
-    const [tried, kept, held] = [new Set<string>(), new Set<string>(), createDeferred<void>()];
+    const [tried, kept, held] = [
+      new Set<string>(),
+      new Set<string>(),
+      Promise.withResolvers<void>(),
+    ];
     held.promise.catch(() => {});
     let restarts: Promise<unknown> = Promise.resolve();
     const restart = () => {
@@ -212,7 +215,7 @@ test("a task that runs as a tool adds its data parts, without those of a failed 
 const STREAMS = ["chat", false] as const;
 
 test.each(STREAMS)("a stop keeps the parts of a running tool; stream: %s", async (stream) => {
-  const [saved, written] = [[] as ai.UIMessage[], createDeferred<void>()];
+  const [saved, written] = [[] as ai.UIMessage[], Promise.withResolvers<void>()];
   const execute = async (_: object, call: ai.ToolExecutionOptions<unknown>): Promise<void> => {
     await messageWriter(call).write({ type: "data-card", data: "half" });
     written.resolve();

@@ -4,7 +4,6 @@ import * as ai from "ai";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { type RunAgentOptions, runAgent, taskTool } from "../../../src/ai/index.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { turnOptions } from "../../../src/dashboard/chat/turns.ts";
 import { defineTask, FinalError, type TaskContext } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
@@ -33,7 +32,7 @@ async function startTurn({ handler = plain, inChat, options, pay, ...definition 
   const child = defineTask({
     name: "pay",
     run(_: object, ctx): unknown {
-      const aborted = createDeferred<unknown>();
+      const aborted = Promise.withResolvers<unknown>();
       ctx.signal.addEventListener("abort", aborted.resolve);
       return pay?.(() => ctx.app.tasks.cancel("turn").then(() => aborted.promise), ctx);
     },

@@ -4,8 +4,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { LanguageModel, UIMessage } from "ai";
-import { beforeAll, beforeEach } from "vitest";
-import { MissingProgram } from "../../../scripts/debian.mjs";
+import { beforeAll } from "vitest";
 import { installIn } from "../../../scripts/setup.mjs";
 import { type RunAgentOptions, runAgent } from "../../../src/ai/index.ts";
 import { chatChunks } from "../../../src/client/chat-stream.ts";
@@ -19,15 +18,10 @@ const PACKAGES = "test/repo/demo/packages";
 export const APIS = ["chat", "responses", "anthropic"] as const;
 export const PROMPT = "The secret prompt";
 
-/** Installs the providers for the tests of a file, or skips them. */
+/** Installs the providers for the tests of a file. */
 export function withProviders(): void {
-  const isOld = Number.parseInt(process.versions.node, 10) < 22;
   Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
-  beforeEach(() => {
-    if (isOld) throw new MissingProgram("node-22", "the AI SDK needs Node 22; run .ci/run long");
-  });
-  if (!isOld)
-    beforeAll(() => installIn(PACKAGES, "the providers", "--ignore-scripts"), 2 * HANG_MS);
+  beforeAll(() => installIn(PACKAGES, "the providers", "--ignore-scripts"), 2 * HANG_MS);
 }
 
 export async function modelAt(baseURL: string, api: Api, id = "mock"): Promise<LanguageModel> {

@@ -11,7 +11,6 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { runAgent, taskTool, toolCallKey } from "../../../src/ai/index.ts";
 import { uiMessageOf } from "../../../src/ai/message.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { approvalSignal, chatChunks } from "../../../src/client/chat-stream.ts";
 import { createApp, defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
@@ -42,7 +41,7 @@ function answer({ t, task }: Turn, id = "", value: object = { approved: true }) 
 }
 
 test.each(APIS)("%s: tools run in parallel, and each once", async (api) => {
-  const second = createDeferred<void>();
+  const second = Promise.withResolvers<void>();
   const slow = vi.fn(() => second.promise.then(() => ({ at: new Date(0), none: undefined })));
   const fast = vi.fn(() => second.resolve());
   const call = { tools: { slow: toolOf(slow), fast: toolOf(fast) } };
@@ -187,7 +186,7 @@ async function subAgent(script: Reply[], call: object = {}) {
 }
 
 test("a child task is a tool, whose output is shown live", async () => {
-  const hold = createDeferred<void>();
+  const hold = Promise.withResolvers<void>();
   await using child = await subAgent([{ text: "Because of it", hold: hold.promise }]);
   await using turn = await startTurn([calls("research"), DONE], child.setup);
   const preview = { output: "Because of it", preliminary: true };

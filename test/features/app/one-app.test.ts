@@ -3,7 +3,6 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { batched, createApp, defineSchedule, defineTask } from "../../../src/index.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { inThread } from "../isolation/compiled-tasks.ts";
@@ -80,7 +79,7 @@ test("test app: tests that overlap each get their own tasks", async () => {
   await using real = await makeStore();
   const mail = defineMail();
   const app = createApp({ ...real.options, tasks: [mail] });
-  const opened = [createDeferred<void>(), createDeferred<void>()];
+  const opened = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const inputs = opened.map(async ({ resolve }, index) => {
     await using t = await testApp({ app });
     resolve();
@@ -93,7 +92,7 @@ test("test app: tests that overlap each get their own tasks", async () => {
 });
 
 test("handlers: delay() goes to ctx.app, also if another app opens meanwhile", async () => {
-  const [begun, goOn] = [createDeferred<void>(), createDeferred<void>()];
+  const [begun, goOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const mail = defineMail();
   const parent = defineTask({
     name: "parent",
@@ -142,7 +141,7 @@ test("closing: delay() and its handles continue while the store has an open app"
   await views[Symbol.asyncIterator]().next();
   const own = leaving.tasks.handle(task.id).result();
   const ended = expect(own).rejects.toMatchObject({ code: "STORE_CLOSED" });
-  const goOn = createDeferred<void>();
+  const goOn = Promise.withResolvers<void>();
   async function* slowly() {
     yield await goOn.promise.then(() => "b");
   }

@@ -1,6 +1,5 @@
 /** Errors that handlers throw while their worker stops for a signal. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type BaseTask, batched, defineTask, FinalError, retryAt } from "../../../src/index.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -13,7 +12,7 @@ async function stopDuring(
   { error = new Error("closed"), signal = true, cancel = false } = {},
 ) {
   await using world = createWorld();
-  const closed = createDeferred<void>();
+  const closed = Promise.withResolvers<void>();
   let calls = 0;
   const tasks = define(async () => {
     calls += 1;

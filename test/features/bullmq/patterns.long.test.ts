@@ -1,5 +1,5 @@
 import { createRequire } from "node:module";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { ensurePeers } from "../../../bench/peers/packages/import-peer.ts";
 import { ROOT } from "../../../scripts/setup.mjs";
@@ -67,6 +67,6 @@ test("bullmq: a pattern has the times that it has in BullMQ 5 and 6, or is refus
       compared += 1;
     }
   });
-  fc.assert(agrees, { numRuns: PATTERNS });
+  await fc.assert(agrees, { numRuns: PATTERNS });
   expect(compared).toBeGreaterThan(PATTERNS * 1.4);
 });

@@ -46,7 +46,7 @@ test("findings: a worker is reported while its event loop is blocked", SLOW, asy
   const blocked = "the event loop of worker busy";
   let said = "";
   // Waiting for the command blocks this process, and so the worker.
-  for (const end = Date.now() + HANG_MS; !said.includes(blocked) && Date.now() < end; ) {
+  for (const end = Date.now() + HANG_MS; !said.includes(blocked) && Date.now() < end;) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_000);
     said = String(spawnSync(process.execPath, [MAIN, "doctor", "--store", sandbox.store]).stdout);
   }

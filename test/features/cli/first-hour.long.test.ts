@@ -5,18 +5,14 @@
 import { readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { findNode } from "../../../scripts/node.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { shownIn } from "../../repo/docs/commands.ts";
 import { type Page, readPages } from "../../repo/docs/pages.ts";
 import { Reader } from "../../repo/docs/reader.ts";
 import { SHELL_MS_MAX } from "../../repo/docs/shell.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
-import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { makeProject } from "./project.ts";
-
-const NODES = ["20.19.0", "26"];
 
 /** Node reports each module that it loads under `--watch`, also in threads and processes. */
 const ISOLATED = `
@@ -102,14 +98,11 @@ describe("as printed, in an empty folder", { timeout: SHELL_MS_MAX }, () => {
   });
 });
 
-describe.each(NODES)("the first hour with Node %s", (version) => {
-  let node: string;
-  beforeAll(async () => {
-    node = join(await findNode(version), "node");
-  }, 2 * HANG_MS);
+describe("the first hour", () => {
+  const node = process.execPath;
 
   test.each(Object.entries(STORES))("works on %s", async (_, storeNamed) => {
-    await using project = await initProject(node, storeNamed(`node-${version}`));
+    await using project = await initProject(node, storeNamed("first-hour"));
     const tsx = async (file: string) =>
       (await project.node(file, { NODE_OPTIONS: "--import tsx" })).stdout;
     const etask = async (command: string) => {

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import {
   type CommandMethodOptions,
@@ -96,7 +95,7 @@ test("command method: progress takes a detail, and an invalid one is logged", as
 
 test("command method: a program does not get past a reboot that is not recorded", async () => {
   const log: string[] = [];
-  const waiting = createDeferred<void>();
+  const waiting = Promise.withResolvers<void>();
   const ended = run("trap : TERM; echo reboot >&3; echo progress 1 >&3; read ok <&3; echo down", {
     log: (text) => log.push(text),
     progress: () => waiting.resolve(),

@@ -2,7 +2,6 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { expect, test } from "vitest";
 import { MissingProgram } from "../../../scripts/debian.mjs";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 
 const WORKER = compiledProgram(new URL("./support/command-survivor.ts", import.meta.url));
@@ -14,7 +13,7 @@ test("stop: an attempt lasts as long as a process that outlives SIGKILL, and nam
   const worker = fork(WORKER, { execArgv: [] });
   const closed = once(worker, "close");
   const messages: unknown[] = [];
-  const noted = createDeferred<{ pid: string; note: string }>();
+  const noted = Promise.withResolvers<{ pid: string; note: string }>();
   worker.on("message", (message: { pid: string; note: string }) => {
     messages.push(message);
     noted.resolve(message);

@@ -3,7 +3,6 @@ import type { AddressInfo } from "node:net";
 import express from "express";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { defineTask } from "../../../src/index.ts";
 import { serveFeed } from "./served-feed.ts";
 
@@ -26,7 +25,7 @@ function multipart(fields: readonly [string, string | Blob][]): FormData {
 }
 
 async function serveApproval(timeout = 3_600_000) {
-  const token = createDeferred<string>();
+  const token = Promise.withResolvers<string>();
   const approve = defineTask({
     name: "approve",
     async run(_: undefined, ctx) {

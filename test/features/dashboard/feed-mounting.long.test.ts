@@ -5,7 +5,6 @@ import express from "express";
 import Fastify from "fastify";
 import { Hono } from "hono";
 import { expect, onTestFinished, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { TaskFeed } from "../../../src/dashboard/index.ts";
 import { defineTask } from "../../../src/index.ts";
 import { readPages } from "../../repo/docs/pages.ts";
@@ -53,7 +52,7 @@ const SERVERS: Record<string, (feed: TaskFeed) => Promise<Post>> = {
 };
 
 test.each(Object.entries(SERVERS))("callbacks take every body behind %s", async (_, serve) => {
-  let token = createDeferred<string>();
+  let token = Promise.withResolvers<string>();
   const approve = defineTask({
     name: "approve",
     async run(_: undefined, ctx) {
@@ -67,7 +66,7 @@ test.each(Object.entries(SERVERS))("callbacks take every body behind %s", async 
   const post = await serve(fed.feed);
   expect((await post("/progress/follow-task.js", {})).status).toBe(200);
   for (const [headers, body, value] of BODIES) {
-    token = createDeferred<string>();
+    token = Promise.withResolvers<string>();
     const task = await fed.app.tasks.enqueue("approve", undefined);
     const path = `/progress?callback=${await token.promise}`;
     expect((await post(path, { method: "POST", headers, body })).status).toBe(200);

@@ -4,7 +4,6 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createTaskFeed } from "../../../src/dashboard/index.ts";
 import { defineTask } from "../../../src/index.ts";
 import { SECRET, serveFeed } from "./served-feed.ts";
@@ -34,7 +33,7 @@ test.each([
 ] as const)(
   "origins: any page sees the answers of a callback, with %s",
   async (_, init, isFramed) => {
-    const token = createDeferred<string>();
+    const token = Promise.withResolvers<string>();
     const approve = defineTask({
       name: "approve",
       async run(_: undefined, ctx) {

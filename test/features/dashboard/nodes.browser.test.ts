@@ -2,7 +2,6 @@
 import axe from "axe-core";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { writeNodes } from "./many-nodes.ts";
@@ -36,8 +35,8 @@ test("nodes: the page appears with the first one, and follows their work and reb
   const { page } = watched;
   await page.getByText("No worker is running.").waitFor();
   expect(await page.getByRole("link", { name: "Nodes" }).count()).toBe(0);
-  const end = createDeferred<void>();
-  const announced = createDeferred<void>();
+  const end = Promise.withResolvers<void>();
+  const announced = Promise.withResolvers<void>();
   const start = (name: string, method = (_: unknown, _call: AgentCall): unknown => 1) => {
     const labels = { rack: "<b>a</b>", role: name };
     return serveAgent({

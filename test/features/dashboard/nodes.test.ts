@@ -127,7 +127,7 @@ test("nodes: with 1,000, reads and answers are bounded, and each can be reached"
   }
   for (const by of ["-", "serial"]) {
     const names: string[] = [];
-    for (let offset: number | undefined = 0; offset !== undefined; ) {
+    for (let offset: number | undefined = 0; offset !== undefined;) {
       const page: NodeList = await read(app, `nodes?by=${by}&offset=${offset}`);
       expect(rowsOf(page)).toHaveLength(100);
       names.push(...rowsOf(page).map(({ name }) => name));

@@ -172,7 +172,7 @@ test("operations: changes come in order without a gap, and a quiet prefix keeps 
     ids.map((id) => ({ id })),
   );
   const seen: string[] = [];
-  for (let { after } = quiet; seen.length < ids.length; ) {
+  for (let { after } = quiet; seen.length < ids.length;) {
     const page = await api.client.call<typeof quiet>("tasks.changes", { prefix: "m/", after });
     seen.push(...page.changes.map(({ id }) => id));
     after = page.after;

@@ -1,5 +1,4 @@
 /** Tasks whose enqueue or cancel has another outcome than the one that was asked for. */
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 
 /** One task for each user. Its key function throws for an input without a user. */
@@ -13,8 +12,8 @@ export function defineSync() {
 
 /** A task whose handler ignores a cancel. It returns when this is disposed of. */
 export function defineDeaf() {
-  const end = createDeferred<void>();
-  const started = new Map<string, ReturnType<typeof createDeferred<void>>>();
+  const end = Promise.withResolvers<void>();
+  const started = new Map<string, ReturnType<typeof Promise.withResolvers<void>>>();
   const task = defineTask<string>({
     name: "deaf",
     run: (id) => {
@@ -26,7 +25,7 @@ export function defineDeaf() {
     task,
     /** Enqueues one, and waits until its handler runs. */
     async start(id: string) {
-      const running = createDeferred<void>();
+      const running = Promise.withResolvers<void>();
       started.set(id, running);
       const handle = await task.delay(id, { id });
       await running.promise;

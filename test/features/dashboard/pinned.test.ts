@@ -1,6 +1,5 @@
 /** An action covers the tasks that its question has counted, and a list those of its group. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type Act, createClient } from "../../../src/client/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { failAll, serveDashboard } from "./support.ts";
@@ -122,7 +121,7 @@ test("dashboard: a group that will be retried lists only its own tasks", async (
 });
 
 test("dashboard: every list keeps to a search", async () => {
-  const held = createDeferred<void>();
+  const held = Promise.withResolvers<void>();
   const hold = defineTask({ name: "hold", run: (_: string) => held.promise });
   const nap = defineTask({ name: "nap", run: (_: string, ctx) => ctx.sleep("nap", "1h") });
   await using served = await serveDashboard([hold, nap]);

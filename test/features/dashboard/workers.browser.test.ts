@@ -2,7 +2,6 @@
 import axe from "axe-core";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { MINUTE_MS } from "../../../src/base/time/minute.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { put } from "../../../src/store/part.ts";
@@ -41,7 +40,7 @@ describe("workers", () => {
     });
     await using served = await serveDashboard([format]);
     const { app } = served;
-    const end = createDeferred<void>();
+    const end = Promise.withResolvers<void>();
     const methods = { format: () => end.promise };
     await using _agent = await serveAgent({
       store: app.store,

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -66,7 +65,7 @@ test.each([
   ["loses its history, without undos", new HistoryLostError("Compacted.", 0), { undo: false }],
 ])("cancel: a handler is told although its worker's watch %s", async (_, error, options) => {
   await using world = createWorld();
-  const cancelled = createDeferred<void>();
+  const cancelled = Promise.withResolvers<void>();
   let isBroken = true;
   class BrokenWatchStore extends PassingStore {
     override async *watch(...[range, options]: Parameters<Store["watch"]>) {

@@ -1,6 +1,5 @@
 /** What happens to a call while its agent waits for the store, and has not accepted it yet. */
 import { afterEach, expect, test, vi } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { ServedCall } from "../../../src/kinds/rpc/served-call.ts";
@@ -36,7 +35,7 @@ async function openNode() {
 async function openStalled({ request, key }: (typeof STAGES)[number]) {
   const cluster = await openNode();
   const { worker, agent, store } = cluster;
-  const resumed = createDeferred<void>();
+  const resumed = Promise.withResolvers<void>();
   const send = store[request].bind(store) as (...args: unknown[]) => Promise<never>;
   let isHeld = false;
   vi.spyOn(store, request).mockImplementation(async (...args: unknown[]) => {
@@ -88,7 +87,7 @@ test.each(STAGES.flatMap((stage) => [false, true].map((drained) => ({ ...stage, 
 async function openRefusing() {
   const cluster = await openNode();
   const { store, format } = cluster;
-  const refused = createDeferred<void>();
+  const refused = Promise.withResolvers<void>();
   store.trouble = (parts) => {
     if (!parts[0]?.witness?.startsWith("accepted/")) return undefined;
     refused.resolve();

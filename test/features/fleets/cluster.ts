@@ -1,6 +1,5 @@
 import { vi } from "vitest";
 import { type App, type AppOptions, createApp } from "../../../src/app/app.ts";
-import { createDeferred, type Deferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { type AgentCall, type AgentOptions, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
@@ -24,7 +23,7 @@ export interface Work {
   readonly node: string;
   readonly input: unknown;
   readonly call: AgentCall;
-  readonly end: Deferred<unknown>;
+  readonly end: PromiseWithResolvers<unknown>;
 }
 
 /** Workers and agents in this process, each with its own connection to one store. */
@@ -63,7 +62,7 @@ export async function openCluster(tasks: readonly RegisteredTask[], shared: AppO
   const startAgent = async (name: string, options: Partial<AgentOptions> = {}) => {
     const store = connect() as TroubledStore;
     const work = (input: unknown, call: AgentCall) => {
-      const end = createDeferred<unknown>();
+      const end = Promise.withResolvers<unknown>();
       works.push({ node: name, input, call, end });
       const isDeaf = (input as { deaf?: boolean } | undefined)?.deaf;
       call.signal.addEventListener("abort", () => isDeaf || end.reject(call.signal.reason));

@@ -1,6 +1,5 @@
 /** A cancel without undos, while an agent runs a call. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type AgentCall, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { dropSessions } from "../../support/sessions.ts";
@@ -20,14 +19,14 @@ test.each(CASES)(
     const repair = rpcTask({ name: "repair", method: "work", agent: "a", limit: { running: 1 } });
     const rollout = defineTask({ name: "rollout", run: (_, ctx) => ctx.run(repair, undefined) });
     const tasks = [repair, rollout];
-    const link = createDeferred<TroubledStore>();
+    const link = Promise.withResolvers<TroubledStore>();
     const first = await fleet.startWorker(tasks, (inner) => {
       const store = new TroubledStore(inner);
       link.resolve(store);
       return store;
     });
     const store = await link.promise;
-    const end = createDeferred<void>();
+    const end = Promise.withResolvers<void>();
     const calls: AgentCall[] = [];
     const work = (_: unknown, call: AgentCall) => {
       calls.push(call);

@@ -1,6 +1,5 @@
 /** Tasks with `atMostOnce` while the store cannot be reached, in virtual time. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask, type RegisteredTask } from "../../../src/task/define/task.ts";
@@ -182,7 +181,7 @@ test.each(["function", "task"])(
   "outage: a workflow starts its next %s only under a new lease",
   async (kind) => {
     await using world = createWorld();
-    const charged = createDeferred<string>();
+    const charged = Promise.withResolvers<string>();
     const log: string[] = [];
     const ship = defineTask({ name: "ship", run: () => log.push("ship") });
     const run = async (_: undefined, ctx: TaskContext) => {

@@ -1,6 +1,5 @@
 /** Methods that outlast the stop of their agent, or the loss of their call. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { readCallsOfNodes } from "../../../src/broker/nodes/calls.ts";
 import { type AgentCall, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { agentKey } from "../../../src/task/keys/keyspace.ts";
@@ -21,7 +20,7 @@ async function open() {
     retry: { attempts: 2, delay: 0 },
   });
   const { app } = await fleet.startWorker([repair]);
-  const end = createDeferred<string>();
+  const end = Promise.withResolvers<string>();
   const calls: AgentCall[] = [];
   const work = (_: unknown, call: AgentCall) => {
     calls.push(call);

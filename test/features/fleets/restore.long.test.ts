@@ -5,7 +5,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { agentIn, agentKey } from "../../../src/task/read/live-agents.ts";
@@ -30,7 +29,7 @@ test.concurrent.for([
     const folder = await mkdtemp(join(tmpdir(), "etask-restore-"));
     context.onTestFinished(() => rm(folder, { recursive: true, force: true }));
     await using server = await startEtcd();
-    const gate = createDeferred<void>();
+    const gate = Promise.withResolvers<void>();
     const begun: string[] = [];
     const hold = (name: string) => {
       begun.push(name);

@@ -1,6 +1,5 @@
 /** What agents do when their store goes back in time. */
 import { describe, expect, test, vi } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { defineTask } from "../../../src/index.ts";
 import { type AgentOptions, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
@@ -126,7 +125,7 @@ describe.each(WAYS)("restore of agents: after %s", (_, way, tags) => {
   test("a record that comes back for a forgotten call frees its permit", LONG, async () => {
     await using fleet = await open({ limit: { running: 1 } });
     const { world, format } = fleet;
-    const deaf = createDeferred<void>();
+    const deaf = Promise.withResolvers<void>();
     const work = vi.fn(() => deaf.promise);
     await fleet.startAgent("a", { methods: { work } });
     const abandoned = await world.drive(format.delay("sda"));

@@ -1,7 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { listen } from "../../../src/base/events/events.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { textOf } from "../../repo/tidy/files.ts";
@@ -90,7 +89,7 @@ test("role: the etcd role of the guide lets an agent confirm the next worker", a
   await using app = await createApp({ store: `${server.url}/fleet`, tasks: [work] });
   const first = app.createWorker({ drain: 0 });
   await first.start();
-  const [begun, end] = [createDeferred<AgentCall>(), createDeferred<string>()];
+  const [begun, end] = [Promise.withResolvers<AgentCall>(), Promise.withResolvers<string>()];
   const method = (_input: unknown, call: AgentCall) => {
     begun.resolve(call);
     return end.promise;

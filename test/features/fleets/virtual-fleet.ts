@@ -1,7 +1,6 @@
 /** Workers and agents of a world, in virtual time, with direct calls in place of gRPC. */
 import { EventEmitter } from "node:events";
 import { Metadata, status } from "@grpc/grpc-js";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { Agent } from "../../../src/kinds/rpc/agent.ts";
 import type { AgentClient, Dial } from "../../../src/kinds/rpc/agent-connection.ts";
 import { AgentDirectory } from "../../../src/kinds/rpc/agent-directory.ts";
@@ -84,7 +83,7 @@ export function createFleet(world: World) {
 
   const startAgent = async (name: string, store: Store, more: Partial<AgentOptions> = {}) => {
     const work = (input: unknown, call: AgentCall) => {
-      const end = createDeferred<unknown>();
+      const end = Promise.withResolvers<unknown>();
       works.push({ node: name, input, call, end });
       call.signal.addEventListener("abort", () => end.reject(call.signal.reason));
       return end.promise;

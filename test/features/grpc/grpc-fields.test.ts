@@ -2,9 +2,8 @@ import { fileURLToPath } from "node:url";
 import { Server, ServerCredentials, type ServiceDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import protobuf from "protobufjs";
-import "protobufjs/ext/descriptor/index.js";
+import "protobufjs/ext/descriptor.js";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type GrpcTaskOptions, grpcTask } from "../../../src/kinds/rpc/index.ts";
 import { failureOf, run } from "../../support/attempt.ts";
 
@@ -21,7 +20,7 @@ beforeAll(async () => {
       answer(null, { volumeId: "v1" });
     },
   });
-  const bound = createDeferred<number>();
+  const bound = Promise.withResolvers<number>();
   server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, port) =>
     error ? bound.reject(error) : bound.resolve(port),
   );

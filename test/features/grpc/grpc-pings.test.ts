@@ -2,7 +2,6 @@ import { once } from "node:events";
 import { createServer, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { afterEach, expect, test, vi } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { grpcTask } from "../../../src/kinds/rpc/index.ts";
 import { run } from "../../support/attempt.ts";
 import { DISKS_PROTO } from "../agents/support/disks-server.ts";
@@ -21,7 +20,7 @@ function answer(stream: ServerHttp2Stream): void {
 test("grpc: a long call is not pinged more often than servers permit, every 5 minutes", async () => {
   const server = createServer();
   let pings = 0;
-  const pinged = createDeferred<void>();
+  const pinged = Promise.withResolvers<void>();
   server.on("session", (session) => {
     session.on("ping", () => {
       pings += 1;
@@ -29,8 +28,8 @@ test("grpc: a long call is not pinged more often than servers permit, every 5 mi
     });
   });
   const calls: ServerHttp2Stream[] = [];
-  let called = createDeferred<void>();
-  server.on("stream", (stream) => {
+  let called = Promise.withResolvers<void>();
+  server.on("stream", (stream: ServerHttp2Stream) => {
     calls.push(stream);
     called.resolve();
   });
@@ -48,7 +47,7 @@ test("grpc: a long call is not pinged more often than servers permit, every 5 mi
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   const slow = run(task);
   await called.promise;
-  called = createDeferred();
+  called = Promise.withResolvers();
   vi.advanceTimersByTime(300_000);
   // On the same connection, so what was sent before has come when this has.
   const next = run(task);

@@ -4,10 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Metadata, status } from "@grpc/grpc-js";
 import protobuf from "protobufjs";
-import "protobufjs/ext/descriptor/index.js";
+import "protobufjs/ext/descriptor.js";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../../src/base/errors.ts";
 import { type GrpcMessage, type GrpcTaskOptions, grpcTask } from "../../../src/kinds/rpc/index.ts";
 import { createAttempt, failureOf, run } from "../../support/attempt.ts";
@@ -48,7 +47,7 @@ test("grpc: a service is called through the queue, with messages that are JSON",
 });
 
 test("grpc: the service learns which attempt at which task calls, and the trace", async () => {
-  const seen = createDeferred<Record<string, unknown>>();
+  const seen = Promise.withResolvers<Record<string, unknown>>();
   await using server = await startDisks({
     format: (_request, { metadata }) => {
       seen.resolve(metadata.getMap());
@@ -103,7 +102,7 @@ test("grpc: onMessage has the async context of its own task on a shared connecti
 });
 
 test("grpc: a stream that goes on and on is cut off, for good", async () => {
-  const cancelled = createDeferred<void>();
+  const cancelled = Promise.withResolvers<void>();
   await using server = await startDisks({
     wipe: (stream) => {
       stream.once("cancelled", () => cancelled.resolve());
@@ -116,7 +115,7 @@ test("grpc: a stream that goes on and on is cut off, for good", async () => {
 });
 
 test("grpc: what onMessage throws ends the call, and is the attempt's error", async () => {
-  const cancelled = createDeferred<void>();
+  const cancelled = Promise.withResolvers<void>();
   await using server = await startDisks({
     wipe: (stream) => {
       stream.once("cancelled", () => cancelled.resolve());
@@ -132,8 +131,8 @@ test("grpc: what onMessage throws ends the call, and is the attempt's error", as
 });
 
 test("grpc: an attempt that must stop cancels the call", async () => {
-  const called = createDeferred<void>();
-  const cancelled = createDeferred<void>();
+  const called = Promise.withResolvers<void>();
+  const cancelled = Promise.withResolvers<void>();
   await using server = await startDisks({
     wipe: (stream) => {
       stream.once("cancelled", () => cancelled.resolve());

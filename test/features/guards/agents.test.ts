@@ -1,6 +1,5 @@
 // Races of agents and their calls. contributing/guards.md explains these tests.
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type AgentCall, type AgentOptions, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -106,7 +105,7 @@ async function startNode(
   };
   if (!mayRecord) fail(writing(PREFIX.accepted), new StoreDeniedError("Permission denied."));
   const work = (input: unknown, call: AgentCall) => {
-    const end = createDeferred<unknown>();
+    const end = Promise.withResolvers<unknown>();
     fleet.works.push({ node: name, input, call, end });
     return end.promise;
   };

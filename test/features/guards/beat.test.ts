@@ -1,6 +1,5 @@
 // Races of the Beat's loops. contributing/guards.md explains these tests.
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { runLoop } from "../../../src/base/async/loop.ts";
 import type { Clock } from "../../../src/base/time/clock.ts";
 import { resolveBeatOptions } from "../../../src/beat/beat-options.ts";
@@ -319,7 +318,7 @@ describe("claims", () => {
 
   test("a replacing task gets its key back if it came during an outdated check", async () => {
     await using t = await outdatedCheck();
-    const [reached, goesOn] = [createDeferred<void>(), createDeferred<void>()];
+    const [reached, goesOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     class SlowStore extends PassingStore {
       override async range(range: KeyRange, options?: RangeOptions) {
         if (range.start.startsWith("replaced/")) {
@@ -419,7 +418,10 @@ describe("agents", () => {
   async function openFleet() {
     const t = await open();
     const fleet = createFleet(t.world);
-    const [end, calls] = [[createDeferred<string>(), createDeferred<string>()], [] as unknown[]];
+    const [end, calls] = [
+      [Promise.withResolvers<string>(), Promise.withResolvers<string>()],
+      [] as unknown[],
+    ];
     const work = (input: unknown) => end[calls.push(input) - 1]?.promise;
     await fleet.startAgent("a", t.world.store, { methods: { work } });
     const close = async () => {

@@ -1,4 +1,3 @@
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { Store } from "../../../src/store/store.ts";
 import type { World } from "../../support/world.ts";
@@ -8,7 +7,7 @@ import type { World } from "../../support/world.ts";
  * `prefix`, once `isDue` holds, waits until `resume`. `stalled` moves the time until then.
  */
 export async function appWithStalledRead(world: World, prefix: string, isDue = () => true) {
-  const resumed = createDeferred<void>();
+  const resumed = Promise.withResolvers<void>();
   let hasStalled = false;
   const stall = async (key: string) => {
     if (hasStalled || !key.startsWith(prefix) || !isDue()) return;

@@ -540,8 +540,7 @@ test("a worker that is declared dead as a task ends its process leaves no key be
   const lastWrites = noteLastWrites();
   await using scene = await createScene();
   const { world } = scene;
-  // Before Node 24, an exit is traced to its task only if that has tags or the like.
-  const exits = defineTask({ name: "exits", tags: () => ["t"], run: () => runExitHooks(1) });
+  const exits = defineTask({ name: "exits", run: () => runExitHooks(1) });
   const app = await world.app([exits], { beat: false });
   const handle = await world.drive(exits.delay());
   const worker = app.createWorker();

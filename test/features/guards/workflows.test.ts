@@ -1,7 +1,6 @@
 // Races of attempts, workflows and their steps. contributing/guards.md explains these tests.
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { cancelOrphan } from "../../../src/broker/moves/cancel.ts";
 import { terminateBelow, terminatePart } from "../../../src/broker/moves/terminate.ts";
 import { again, defineSignal, defineTask, FinalError } from "../../../src/index.ts";
@@ -274,7 +273,7 @@ test("a workflow that is cancelled during its retry does not run its failed chil
 
 /** A map that starts one task at a time, so that it reads its stored inputs back. */
 function defineSlowMap(inputsOf: (input: string) => Iterable<string> | AsyncIterable<string>) {
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const seen: string[] = [];
   const child = defineTask({
     name: "child",
@@ -513,7 +512,7 @@ test("a signalOrStart that overtakes the end of a workflow starts it again", asy
 
 test("a late copy of the start of a wait does not lose the signal that it has got", async () => {
   await using world = createWorld();
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   let hasSignal = false;
   const flow = defineTask({
     name: "flow",

@@ -1,6 +1,5 @@
 import { expect, expectTypeOf, test, vi } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { failedAtOncePart } from "../../../src/broker/enqueue/enqueue-in-transaction.ts";
 import { chain } from "../../../src/canvas/index.ts";
 import {
@@ -27,7 +26,11 @@ function hooked(name = "job") {
 
 /** A failed task whose hook runs until the gate opens. */
 async function withRunningHook() {
-  const [began, aborted, gate] = [createDeferred(), createDeferred(), createDeferred()];
+  const [began, aborted, gate] = [
+    Promise.withResolvers(),
+    Promise.withResolvers(),
+    Promise.withResolvers(),
+  ];
   const events: string[] = [];
   const job = defineTask({
     name: "job",

@@ -1,6 +1,5 @@
 import { expect, expectTypeOf, test, vi } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { failedAtOncePart } from "../../../src/broker/enqueue/enqueue-in-transaction.ts";
 import {
   type App,
@@ -35,7 +34,7 @@ async function reaches(app: App, id: string | undefined, state: string) {
 /** A task that fails once, and a hook that ignores its signal until the gate opens. */
 function gated() {
   const events: string[] = [];
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const job = defineTask({
     name: "job",
     run: (_input: number) => (events.push("run") === 1 ? fail() : "done"),

@@ -5,7 +5,6 @@ import { type AddressInfo, createServer } from "node:net";
 import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { httpTask, responseError, verifySignature } from "../../../src/kinds/http/index.ts";
 import { createAttempt, failureOf, run } from "../../support/attempt.ts";
 import { jsonErrorOf } from "../../support/json-error.ts";
@@ -165,7 +164,7 @@ test("http: a large error page is read for its beginning only", async () => {
 });
 
 test("http: a body without an end is given up at the bound, and the connection with it", async () => {
-  const gone = createDeferred<number>();
+  const gone = Promise.withResolvers<number>();
   await using server = await HttpServer.open((_request, response) => {
     let written = 0;
     response.writeHead(200, { "content-type": "text/plain" });
@@ -244,8 +243,8 @@ test.each([
 });
 
 test("http: the signal aborts the request, and its reason is what is thrown", async () => {
-  const there = createDeferred<void>();
-  const gone = createDeferred<void>();
+  const there = Promise.withResolvers<void>();
+  const gone = Promise.withResolvers<void>();
   await using server = await HttpServer.open((_request, response) => {
     response.on("close", gone.resolve);
     there.resolve();

@@ -28,7 +28,7 @@ async function processorTimes(except: number): Promise<{ busy: number; total: nu
 
 /** Resolves when all but `except` were calm for {@link RESUME_S} in a row, as of each second. */
 async function calmLongEnough(except: number, signal: AbortSignal): Promise<"calm"> {
-  for (let calm = 0; calm < RESUME_S; ) {
+  for (let calm = 0; calm < RESUME_S;) {
     const before = await processorTimes(except);
     await wait(1_000, undefined, { signal });
     const now = await processorTimes(except);

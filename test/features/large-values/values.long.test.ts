@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { createDashboard } from "../../../src/dashboard/index.ts";
 import { again, createApp, defineSignal, defineTask } from "../../../src/index.ts";
@@ -36,7 +35,7 @@ test.each([
   ["postgres", { codec }],
 ])("large: 8 MiB pass through steps, a hook, a retry and again on %s", async (kind, options) => {
   const echo = defineTask({ name: "echo", run: (text: string) => text });
-  const hooked = createDeferred<unknown>();
+  const hooked = Promise.withResolvers<unknown>();
   const go = defineSignal<string>("go");
   const started = defineTask({
     name: "started",

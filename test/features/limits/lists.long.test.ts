@@ -20,7 +20,7 @@ async function listed(
   const view = VIEWS.tasks;
   if (!view) throw new Error("There is no such view.");
   const ids: string[] = [];
-  for (let cursor: string | undefined = ""; cursor !== undefined; ) {
+  for (let cursor: string | undefined = ""; cursor !== undefined;) {
     const query = new URLSearchParams({ tab: "waiting", queue: "default", limit: String(limit) });
     if (cursor) query.set("cursor", cursor);
     const look = viewer.read({ name: "tasks", view, query, visitor: VISITOR });

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange } from "../../../src/store/range.ts";
 import type { RangeOptions, RangePage, Store } from "../../../src/store/store.ts";
@@ -36,7 +35,7 @@ test("unread lines: few keys of one limit do not wait for the many of another on
     run: () => {},
   });
   const other = defineTask({ name: "other", limit: { running: 5 }, run: () => "here" });
-  const told = createDeferred<void>();
+  const told = Promise.withResolvers<void>();
   const app = await world.app([bill, other], {
     decorate: (store) => new SlowStore(store, told.promise),
   });
@@ -57,7 +56,7 @@ test("unread lines: a task that comes while a worker reads many lines does not w
     run: (customer) => void ran.push(customer),
   });
   const other = defineTask({ name: "other", limit: { running: 5 }, run: () => "here" });
-  const told = createDeferred<void>();
+  const told = Promise.withResolvers<void>();
   const app = await world.app([bill, other], {
     decorate: (store) => new SlowStore(store, told.promise),
   });
@@ -78,7 +77,7 @@ test("unread lines: a task that comes while a worker reads many lines does not w
 test("unread lines: a task that comes while a full worker reads them keeps its priority", async () => {
   await using world = createWorld();
   const ran: string[] = [];
-  const free = createDeferred<void>();
+  const free = Promise.withResolvers<void>();
   const run = (name: string) => {
     ran.push(name);
     return free.promise;
@@ -90,7 +89,7 @@ test("unread lines: a task that comes while a full worker reads them keeps its p
   });
   const limited = defineTask({ name: "limited", limit: { running: 5 }, run });
   const plain = defineTask({ name: "plain", run });
-  const told = createDeferred<void>();
+  const told = Promise.withResolvers<void>();
   const app = await world.app([bill, limited, plain], {
     decorate: (store) => new SlowStore(store, told.promise),
   });

@@ -1,6 +1,5 @@
 /** Directives and put-off calls with real runners and agents. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createApp, defineTask, snooze } from "../../../src/index.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { HANG_MS } from "../../support/hang.ts";
@@ -54,7 +53,7 @@ test("agents: directives in methods and beforeCall, and a later accepted call", 
 });
 
 test("agents: a call that a full agent puts off does not count as done", async () => {
-  const [started, released] = [createDeferred<void>(), createDeferred<void>()];
+  const [started, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const work = rpcTask({ name: "work", agent: "on", method: "work" });
   const wrapper = defineTask({
     name: "wrapper",

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { move } from "../../../src/broker/moves/move.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange } from "../../../src/store/range.ts";
@@ -330,7 +329,7 @@ test("worker: one slow answer of the store does not stop searches for long", asy
 test("worker: one that was busy for long takes the most urgent tasks first", async () => {
   await using world = createWorld();
   const full = defineHeldTask<string>("t");
-  const { promise: end, resolve: endLong } = createDeferred<void>();
+  const { promise: end, resolve: endLong } = Promise.withResolvers<void>();
   const ran: string[] = [];
   const task = defineTask({
     name: "t",

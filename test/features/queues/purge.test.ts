@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
@@ -34,7 +33,7 @@ test("purge: what becomes due meanwhile goes, too; what is enqueued meanwhile st
   tags: "long",
 }, async () => {
   await using world = createWorld();
-  const held = createDeferred<void>();
+  const held = Promise.withResolvers<void>();
   const app = await world.app([], {
     decorate: (inner) => {
       const store = new TroubledStore(inner);

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { chain } from "../../../src/canvas/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { FinalError } from "../../../src/task/failure.ts";
@@ -105,8 +104,8 @@ test("another input: a step that had failed gets what the handler gives it now",
 
 test("another input: the run waits for steps that go on with the old one, also without a Beat", async () => {
   await using world = createWorld();
-  const { promise, resolve } = createDeferred<void>();
-  const began = createDeferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const began = Promise.withResolvers<void>();
   const slow = defineTask({
     name: "slow",
     run: () => {

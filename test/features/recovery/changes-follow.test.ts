@@ -1,6 +1,5 @@
 /** What follows another input or time, and what stays, whichever way brings the change. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { defineSignal, defineStream, defineTask, FinalError } from "../../../src/index.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -9,7 +8,7 @@ const go = defineSignal<number, string>("go");
 test.each(["caller", "worker", "Beat"])("a restart by the %s has the new key", async (by) => {
   await using world = createWorld();
   const ran: string[] = [];
-  const ending = createDeferred<void>();
+  const ending = Promise.withResolvers<void>();
   const chat = defineTask({
     name: "chat",
     limit: { running: 5, key: (model: string) => model },
@@ -137,7 +136,7 @@ test("another input refuses an ask that was received, and keeps an unread one", 
 
 test("a restart by the worker refuses an ask that the run has not answered", async () => {
   await using world = createWorld();
-  const ending = createDeferred<void>();
+  const ending = Promise.withResolvers<void>();
   const cart = defineTask({
     name: "cart",
     run: async (_: unknown, ctx) => {
@@ -215,7 +214,7 @@ test("a restart by the worker is one start, and keeps a permit whose key stays",
 }, async () => {
   await using world = createWorld();
   const ran: string[] = [];
-  const ending = createDeferred<void>();
+  const ending = Promise.withResolvers<void>();
   const chat = defineTask({
     name: "chat",
     limit: [

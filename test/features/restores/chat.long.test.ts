@@ -1,7 +1,6 @@
 /** What a page's chat shows when the store goes back in time. */
 import { expect, test } from "vitest";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import type { TaskContext } from "../../../src/index.ts";
@@ -23,7 +22,7 @@ test("a tab starts over when the store has lost what it shows", async () => {
   const clock = { ...systemClock, settle: async () => {} };
   const world = { storage, clock, random: systemRandom } as unknown as World;
   const { decorate, mark, back } = restorable(world);
-  const [marked, end] = [createDeferred<void>(), createDeferred<void>()];
+  const [marked, end] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const words = ["Lost", "Right"];
   const answer: Answer = async (ctx) => {
     const start = [{ type: "start", messageId: "m" }, { type: "start-step" }];

@@ -1,6 +1,5 @@
 /** What workers and Beats do when their store goes back in time. */
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type BaseTask, defineStream, defineTask } from "../../../src/index.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { prefixRange } from "../../../src/store/range.ts";
@@ -27,7 +26,7 @@ async function start(world: World, tasks: readonly BaseTask<never, unknown>[]) {
 
 /** A call of a handler that returns when the test opens it, or throws at its abort. */
 function gate() {
-  const { promise, resolve } = createDeferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const signals: AbortSignal[] = [];
   const pass = (signal: AbortSignal) =>
     new Promise<void>((passed, aborted) => {

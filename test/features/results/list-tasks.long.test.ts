@@ -17,7 +17,7 @@ const echo = () => defineTask({ name: "echo", run: (input: unknown) => input });
 /** Every page of a listing, newest first. */
 async function pagesOf(app: App, options: ListOptions): Promise<TaskPage[]> {
   const pages: TaskPage[] = [];
-  for (let cursor: string | undefined; pages.length === 0 || cursor !== undefined; ) {
+  for (let cursor: string | undefined; pages.length === 0 || cursor !== undefined;) {
     const page = await app.backend.list({ ...options, latest: true, ...(cursor && { cursor }) });
     pages.push(page);
     cursor = page.cursor;

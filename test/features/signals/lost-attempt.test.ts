@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { defineSignal, defineTask } from "../../../src/index.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -9,8 +8,8 @@ const go = defineSignal("go");
 
 /** Cuts a worker off when it first reads signals. Its reads come back before everything else. */
 function cutOffAtSignals() {
-  const reads = createDeferred<void>();
-  const rest = createDeferred<void>();
+  const reads = Promise.withResolvers<void>();
+  const rest = Promise.withResolvers<void>();
   let isCut = false;
   const decorate = (store: Store) => {
     const meter = new Meter(store, { travel: async () => (isCut ? rest.promise : undefined) });

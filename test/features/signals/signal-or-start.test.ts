@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { sweepEntries } from "../../../src/broker/sweep-entries.ts";
 import { put } from "../../../src/store/part.ts";
 import { again } from "../../../src/task/define/outcome.ts";
@@ -36,7 +35,7 @@ function defineCart(ending: () => unknown = () => {}) {
 
 /** A cart whose first run is about to end, as `end` says. */
 async function endingCart(world: World, options = {}) {
-  const [reached, end] = [createDeferred<void>(), createDeferred<void>()];
+  const [reached, end] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let runs = 0;
   const { cart, stored } = defineCart(() => {
     reached.resolve();

@@ -1,7 +1,6 @@
 /** The rules of docs/guides/streams.md, in their order. */
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import {
   type AppOptions,
   again,
@@ -262,7 +261,7 @@ test("a fast writer is batched and waits for the store; readers share a watch", 
   tags: "long",
 }, async () => {
   const words = Array.from({ length: 20_000 }, (_, index) => `${index}`.padEnd(98));
-  const go = createDeferred<void>();
+  const go = Promise.withResolvers<void>();
   let written = 0;
   const { world, handle, store, writer, end } = await start(async (ctx) => {
     await say(ctx, "first").then(() => go.promise);

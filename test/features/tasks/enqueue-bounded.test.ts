@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import type { EnqueueCutError, EnqueuePartialError } from "../../../src/task/define/enqueuer.ts";
 import type { WaitOptions } from "../../../src/task/define/handle.ts";
@@ -69,8 +68,8 @@ test.each([
 });
 
 test("bounded: a middleware that takes too long is given up, and nothing is written after it", async () => {
-  const entered = createDeferred<void>();
-  const slow = createDeferred<void>();
+  const entered = Promise.withResolvers<void>();
+  const slow = Promise.withResolvers<void>();
   const passed: Promise<unknown>[] = [];
   const enqueue = async (_: unknown, next: () => Promise<unknown>) => {
     entered.resolve();
@@ -97,7 +96,7 @@ test("bounded: a middleware that takes too long is given up, and nothing is writ
 test("bounded: a source that gives nothing is given up, and read on later", async () => {
   const { world, task, app } = await open();
   await using _world = world;
-  const more = createDeferred<void>();
+  const more = Promise.withResolvers<void>();
   async function* source() {
     yield 1;
     await more.promise;

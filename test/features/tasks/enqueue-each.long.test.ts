@@ -2,7 +2,6 @@ import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { createApp } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { EnqueueCutError } from "../../../src/task/define/enqueuer.ts";
@@ -43,7 +42,7 @@ test("delayMany: what a slow source gives is written at once", async () => {
   await using world = createWorld();
   const task = count();
   await world.app([task]);
-  const more = createDeferred<void>();
+  const more = Promise.withResolvers<void>();
   async function* slow() {
     yield 1;
     await more.promise;
@@ -88,7 +87,7 @@ test("delayMany: goes on after the store has failed, and makes none twice", asyn
   const task = count();
   const store = new TroubledStore(world.storage.open());
   await world.app([task], { decorate: () => store });
-  const later = createDeferred<void>();
+  const later = Promise.withResolvers<void>();
   async function* source() {
     yield* numbers(300);
     await later.promise;
@@ -113,7 +112,7 @@ test("delayMany: a failed batch is sent again only by resume()", async () => {
   const task = count();
   const store = new TroubledStore(world.storage.open());
   await world.app([task], { decorate: () => store });
-  const later = createDeferred<void>();
+  const later = Promise.withResolvers<void>();
   async function* source() {
     yield 1;
     await later.promise;

@@ -1,7 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { inspect } from "node:util";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import {
   type AttemptReport,
   type BaseTask,
@@ -469,7 +468,7 @@ test("middleware: it may rename a failed step's error, as may a catch", async ()
 
 /** Runs a task that fails, and returns the error that middleware gets. */
 async function reportedFailure(world: World, task: BaseTask<undefined>): Promise<Error> {
-  const reported = createDeferred<Error>();
+  const reported = Promise.withResolvers<Error>();
   const reporter: Middleware = {
     async run(_attempt, next) {
       const { outcome, error } = await next();

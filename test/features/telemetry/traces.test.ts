@@ -1,11 +1,17 @@
 /** With the SDK of OpenTelemetry, registered for this process as people do it. */
 import { context, propagation, SpanStatusCode, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import {
+  CompositePropagator,
+  W3CBaggagePropagator,
+  W3CTraceContextPropagator,
+} from "@opentelemetry/core";
 import {
   InMemorySpanExporter,
-  NodeTracerProvider,
   type ReadableSpan,
   SimpleSpanProcessor,
-} from "@opentelemetry/sdk-trace-node";
+  TracerProvider,
+} from "@opentelemetry/sdk-trace";
 import { afterEach, expect, test } from "vitest";
 import { type App, createApp } from "../../../src/app/app.ts";
 import { commandTask } from "../../../src/kinds/command/index.ts";
@@ -20,8 +26,11 @@ import { HttpServer, json } from "../http/http-server.ts";
 import { inProcess, inThread } from "../isolation/compiled-tasks.ts";
 
 const exporter = new InMemorySpanExporter();
-const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
-provider.register();
+const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
+trace.setGlobalTracerProvider(provider);
+context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+const propagators = [new W3CTraceContextPropagator(), new W3CBaggagePropagator()];
+propagation.setGlobalPropagator(new CompositePropagator({ propagators }));
 const tracer = trace.getTracer("test");
 
 afterEach(() => exporter.reset());

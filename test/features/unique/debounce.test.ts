@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { HistoryCheck } from "../../../sim/oracle/history-check.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -234,7 +234,7 @@ test("property: calls at any times make the runs that a model of debouncing make
     { minLength: 1, maxLength: 15 },
   );
   await fc.assert(
-    fc.asyncProperty(calls, async (sequence) => {
+    fc.property(calls, async (sequence) => {
       await using all = await bundle();
       const { world, index, runs } = all;
       const expected: [number, number][] = [];

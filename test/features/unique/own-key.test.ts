@@ -1,5 +1,4 @@
 import { expect, onTestFinished, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { listen } from "../../../src/base/events/events.ts";
 import type { ClaimOptions } from "../../../src/task/define/claim.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
@@ -51,7 +50,7 @@ test("unique: a handler that joins its own task is logged", async () => {
 
 test("replace: other code may replace a task while its handler runs", async () => {
   await using world = createWorld();
-  const [began, mayEnd] = [createDeferred<void>(), createDeferred<void>()];
+  const [began, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const run = () => {
     began.resolve();
     return mayEnd.promise;

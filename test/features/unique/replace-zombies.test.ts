@@ -1,6 +1,5 @@
 /** The successor of a replaced task starts when the old work has stopped. */
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { endOverdue, type Overdue, overdueState } from "../../../src/broker/moves/overdue.ts";
 import { tagOf } from "../../../src/dashboard/chat/turns.ts";
 import { prefixRange } from "../../../src/store/range.ts";
@@ -21,7 +20,7 @@ type Way = keyof typeof ZOMBIES;
 /** Starts the task `old`, whose work ignores its signal until `finish` is called. */
 async function deploying(world: World, way: Way, options: object = {}) {
   const log: string[] = [];
-  const [began, finished] = [createDeferred<void>(), createDeferred<void>()];
+  const [began, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const work = async () => {
     began.resolve();
     await finished.promise;
@@ -145,7 +144,7 @@ test.each([0, 20])(
   "retention hides no late child beside %i others, and no refusal",
   async (count) => {
     await using world = createWorld();
-    const began = createDeferred<void>();
+    const began = Promise.withResolvers<void>();
     const check = defineTask({ name: "check", run: () => {} });
     const send = defineTask({
       name: "send",

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import type { App } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { InvalidCommitError } from "../../../src/store/store-errors.ts";
@@ -49,7 +48,7 @@ test("a take that is refused for a lost session ends that session at once", asyn
 
 /** Holds back the takes of the task "a". */
 class LateTakeStore extends PassingStore {
-  readonly arrival = createDeferred<void>();
+  readonly arrival = Promise.withResolvers<void>();
   hasTake = false;
 
   override async commit(parts: readonly Part[]) {

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { del, put } from "../../../src/store/part.ts";
 import { batched } from "../../../src/task/define/batch.ts";
 import { inFlightRange, taskKey } from "../../../src/task/keys/keyspace.ts";
@@ -305,7 +304,7 @@ test("no two workers have one id, whatever their host, process and chance", {
 test("lease lost: the worker's next life reports the slots that old handlers keep", async () => {
   await using world = createWorld();
   const { task, calls } = defineHeldTask<number>("held");
-  const written = createDeferred<void>();
+  const written = Promise.withResolvers<void>();
   const rows = batched<number, number[]>({ name: "rows" }, { size: 2 }, async (inputs) => {
     await written.promise;
     return [...inputs];

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { HistoryLostError } from "../../../src/store/store-errors.ts";
@@ -76,7 +75,7 @@ test("lost workers: tasks return within 2 s although their first rescuer is cut 
 test("lost workers: one that came and went during a gap in the history is found at once", async () => {
   await using world = createWorld();
   const { task, calls } = defineHeldTask<number>("held");
-  const gap = createDeferred<void>();
+  const gap = Promise.withResolvers<void>();
   let isInGap = true;
   class StoreWithGap extends PassingStore {
     override async *watch(...[range, options]: Parameters<Store["watch"]>) {

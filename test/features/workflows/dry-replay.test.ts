@@ -2,7 +2,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { chain } from "../../../src/canvas/index.ts";
 import { encrypt } from "../../../src/codec/index.ts";
 import {
@@ -183,7 +182,7 @@ test("replay: discards what a handler writes outside of steps, through any app",
 
 test("replay: other code writes meanwhile, and a handler that outlives it does not", async () => {
   await using old = await deployed(ORDER);
-  const [gate, late] = [createDeferred<void>(), createDeferred<unknown>()];
+  const [gate, late] = [Promise.withResolvers<void>(), Promise.withResolvers<unknown>()];
   const app = await old.appOf(async () => {
     await gate.promise;
     await double.delay(1, { id: "late" }).then(late.resolve, late.resolve);
@@ -289,7 +288,7 @@ test("replay: a workflow that is being undone must get to its undos, and runs no
 });
 
 test("replay: the code after the last step of a running workflow does not run", async () => {
-  const [gate, calls] = [createDeferred<void>(), [] as string[]];
+  const [gate, calls] = [Promise.withResolvers<void>(), [] as string[]];
   const run: Handler = async (ctx) => {
     await ctx.step("charge", () => 1);
     calls.push("mail");

@@ -1,6 +1,5 @@
 /** Reads of the engine that take time change nothing that a handler does. */
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { defineSignal, defineTask } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -58,7 +57,7 @@ test("slow reads: a map's results hide no ctx.since from old code", async () => 
 test("slow reads: an attempt that has lost its task lets no function overtake a signal", async () => {
   await using world = createWorld();
   const done: string[] = [];
-  const [checked, released] = [createDeferred<string>(), createDeferred<void>()];
+  const [checked, released] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()];
   const order = defineTask({
     name: "order",
     async run(_: undefined, ctx) {

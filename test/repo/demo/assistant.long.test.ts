@@ -6,7 +6,6 @@ import { cp, readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Page, Route } from "playwright-core";
 import { describe, expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createApp } from "../../../src/index.ts";
 import { type Reply, startMockApi } from "../../features/ai/mock-api.ts";
 import { withProviders } from "../../features/ai/support.ts";
@@ -281,7 +280,7 @@ describe("assistant", () => {
     expect(api.requests.at(-1)?.text).not.toMatch(/Old|Later/);
 
     // The page has run the tool, and its output is on the way when both are killed.
-    const output = createDeferred<Route>();
+    const output = Promise.withResolvers<Route>();
     await page.route(/action=answer/, output.resolve, { times: 1 });
     await user.say("Time?");
     const request = await output.promise;

@@ -1,6 +1,5 @@
 import { transformSync } from "esbuild";
 import { expect, test, vi } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import * as etask from "../../../src/index.ts";
 import * as rpc from "../../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
@@ -207,7 +206,7 @@ test.concurrent.each([
   await using cluster = await openCluster(define());
   const { app } = cluster;
   const called: string[] = [];
-  const evacuated = createDeferred<void>();
+  const evacuated = Promise.withResolvers<void>();
   const note = (_input: unknown, call: rpc.AgentCall) => void called.push(call.method);
   const evacuate = (input: unknown, call: rpc.AgentCall) => {
     note(input, call);

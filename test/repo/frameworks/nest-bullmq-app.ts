@@ -115,7 +115,7 @@ export function manifestOf(major: keyof typeof VERSIONS, tarball: string): strin
     "@nestjs/bullmq": module,
     "@nestjs/common": nest,
     "@nestjs/core": nest,
-    "@types/node": "20.19.43",
+    "@types/node": "26.6.13",
     bullmq: "6.7.0",
     etask: `file:${tarball}`,
     "reflect-metadata": "0.2.2",

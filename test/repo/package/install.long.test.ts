@@ -143,7 +143,7 @@ async function expectNoOpenHandles(folder: string): Promise<void> {
 test.concurrent(
   "install: the tests in docs/guides/testing.md pass, and Jest finds no open handle",
   async () => {
-    const folder = await install(packed.tarball, "jest@30", "vitest@4", "tsx");
+    const folder = await install(packed.tarball, "jest@30", "vitest@5", "tsx");
     await runIn(folder, "npm", ["pkg", "set", "type=module"], 90_000);
     const page = await readFile(join(ROOT, "docs/guides/testing.md"), "utf8");
     for (const [, text = "", name = ""] of page.matchAll(/```[jt]s\n(\/\/ (\S+)\n[\s\S]*?)```/g)) {

@@ -1,4 +1,4 @@
-/** What people run first, on what they have: other versions of Node than CI, and Bun. */
+/** What people run first, on what they have: an old Node, or Bun. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
@@ -25,14 +25,32 @@ beforeAll(async () => {
 });
 afterAll(() => packed?.[Symbol.asyncDispose]());
 
-const NODES = extent([], ["22", "24"]).map((line) => ["node", line] as const);
+test.each(extent(["20"], ["20", "24"]))("Node %s is refused with the reason", async (line) => {
+  const node = join(await findNode(line), "node");
+  const project = await packed.install();
+  for (const args of [
+    ["--input-type=module", "-e", 'import "etask";'],
+    ["--input-type=module", "-e", 'import "etask/bullmq";'],
+    [join(project.package, "dist/cli/main.js"), "worker"],
+  ]) {
+    const { code, stderr } = await runIn(project.folder, node, args);
+    expect(code).toBe(1);
+    expect(stderr).toContain(`etask needs Node 26 or newer, but this is Node ${line}.`);
+  }
+});
 
-describe.each([...NODES, ["bun", "1.5"] as const])("on %s %s", (name, line) => {
+test("on an old Node, a command of the repository runs on a current one", async () => {
+  const node = join(await findNode("20"), "node");
+  const { code, stdout } = await runIn(ROOT, node, ["scripts/demo.mjs"], 2 * HANG_MS);
+  expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining("none was lost") });
+});
+
+describe("on Bun", () => {
   let node: string;
   let project: Project;
 
   beforeAll(async () => {
-    node = join(await findNode(line, name), name);
+    node = join(await findNode("1.5", "bun"), "bun");
     project = await packed.install();
     await writeFile(join(project.folder, "package.json"), '{ "type": "module" }');
   }, 2 * HANG_MS);
@@ -67,7 +85,7 @@ describe.each([...NODES, ["bun", "1.5"] as const])("on %s %s", (name, line) => {
   });
 
   test("the demo", async () => {
-    const args = [...(name === "node" ? ["--import", "tsx"] : []), "examples/demo/demo.ts"];
+    const args = ["examples/demo/demo.ts"];
     const { code, stdout } = await runIn(ROOT, node, args, 120_000);
     expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining("none was lost") });
   });

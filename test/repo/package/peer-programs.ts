@@ -102,13 +102,13 @@ export const POSTGRES = `
 export const TELEMETRY = `
   import { metrics } from "@opentelemetry/api";
   import { MeterProvider, MetricReader } from "@opentelemetry/sdk-metrics";
-  import * as sdk from "@opentelemetry/sdk-trace-node";
+  import * as sdk from "@opentelemetry/sdk-trace";
   import { createApp, defineTask } from "etask";
   import { otel } from "etask/otel";
 
   const exporter = new sdk.InMemorySpanExporter();
-  const spanProcessors = [new sdk.SimpleSpanProcessor(exporter)];
-  const tracerProvider = new sdk.NodeTracerProvider({ spanProcessors });
+  const spanProcessors = [new sdk.SimpleSpanProcessor({ exporter })];
+  const tracerProvider = new sdk.TracerProvider({ spanProcessors });
   const reader = new MetricReader();
   metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }));
   const double = defineTask({ name: "double", run: (n) => 2 * n });

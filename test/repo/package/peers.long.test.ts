@@ -9,7 +9,7 @@ import { AGENT, POSTGRES, TELEMETRY } from "./peer-programs.ts";
 const INSTALL_MS_MAX = 600_000;
 const LOWEST = { "@opentelemetry/api": "1.9.0", ai: "7.0.0", pg: "8.11.0" };
 const TOO_OLD = { "@opentelemetry/api": "1.8.0", ai: "6.0.0", pg: "8.10.0" };
-const OTEL_SDK = ["@opentelemetry/sdk-trace-node", "@opentelemetry/sdk-metrics"];
+const OTEL_SDK = ["@opentelemetry/sdk-trace", "@opentelemetry/sdk-metrics"];
 
 let packed: Packed;
 

@@ -437,6 +437,9 @@ function bentTest(node: ts.Node): string | undefined {
     const bent = ["skip", "only", "todo", "fails", "skipIf", "runIf"].includes(node.name.text);
     return bent ? `.${node.name.text}` : undefined;
   }
+  if (ts.isExpressionStatement(node) && node.getText().startsWith("fc.assert(")) {
+    return "an fc.assert without await";
+  }
   if (!ts.isCallExpression(node) || !rootIsTest(node)) return undefined;
   const options = node.arguments.filter(ts.isObjectLiteralExpression);
   const names = options.flatMap((each) => each.properties.map((property) => property.name));

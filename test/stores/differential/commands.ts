@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { KeyRange } from "../../../src/store/range.ts";
 
 /** All keys that sequences touch; each sequence begins without them. */

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "vitest";
 import { sequences } from "./commands.ts";
 import { RUNS, TEST_MS_MAX, underLimits } from "./limits.ts";
@@ -15,7 +15,7 @@ test("differential: the embedded store answers as the model does", {
   const world = await openEmbeddedWorld(directory);
   try {
     await fc.assert(
-      fc.asyncProperty(sequences, (commands) => runSequence(commands, [world])),
+      fc.property(sequences, (commands) => runSequence(commands, [world])),
       underLimits(RUNS),
     );
   } finally {

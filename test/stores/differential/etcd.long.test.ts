@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "vitest";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { sequences } from "./commands.ts";
@@ -24,7 +24,7 @@ async function runLoop(numRuns: number): Promise<void> {
   const world = await openEtcdWorld(server);
   await using _store = world.store;
   await fc.assert(
-    fc.asyncProperty(sequences, (commands) => runSequence(commands, [world])),
+    fc.property(sequences, (commands) => runSequence(commands, [world])),
     underLimits(numRuns),
   );
 }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { extent } from "../../support/extent.ts";
 import { HANG_MS } from "../../support/hang.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, test } from "vitest";
 import { createGroupCommitStore } from "../../../src/store/group-commit-store.ts";
 import { createNamespacedStore } from "../../../src/store/namespaced-store.ts";
@@ -26,7 +26,7 @@ const BEYOND_SEQUENCES: readonly string[] = [
 const noticed = Object.entries(wrongStores).filter(([name]) => !BEYOND_SEQUENCES.includes(name));
 
 const answersAlike = (world: SubjectWorld) =>
-  fc.asyncProperty(sequences, (commands) => runSequence(commands, [world]));
+  fc.property(sequences, (commands) => runSequence(commands, [world]));
 
 describe("differential", () => {
   test("the model answers through all decorators, and used, as a fresh one", async () => {
@@ -42,7 +42,7 @@ describe("differential", () => {
     const { world } = createMemoryWorld();
     const store: Store = changed(world.store, change);
     const options = { numRuns: 500, endOnFailure: true };
-    const { failed } = await fc.check(answersAlike({ ...world, store }), options);
-    assert.equal(failed, true);
+    const run = fc.assert(answersAlike({ ...world, store }), options);
+    await assert.rejects(run, /Property failed/);
   });
 });

@@ -1,5 +1,5 @@
 import { AssertionError } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { PostgresStore } from "../../../src/store/postgres/postgres-store.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgres-harness.ts";
@@ -26,7 +26,7 @@ describe.each(PATHS)("differential: $name", { timeout: TEST_MS_MAX }, (path) => 
     store.commit = async (parts) =>
       (await commit([...parts, ...path.added])).slice(0, parts.length);
     const world = serverWorld("PostgreSQL", store);
-    return fc.asyncProperty(sequences, (commands) => runSequence(commands, [world]));
+    return fc.property(sequences, (commands) => runSequence(commands, [world]));
   }
 
   test("PostgreSQL answers as the model does", async () => {
@@ -41,7 +41,7 @@ describe.each(PATHS)("differential: $name", { timeout: TEST_MS_MAX }, (path) => 
     const judge = `case ${path.kind}`;
     const mutant = `${judge} when ${GUARD_KINDS.indexOf(kind)} then true`;
     await editRoutine(server(), routine, judge, mutant);
-    const run = await fc.check(answersAsModel(store), { numRuns: RUNS, endOnFailure: true });
-    expect(run.errorInstance).toBeInstanceOf(AssertionError);
+    const run = fc.assert(answersAsModel(store), { numRuns: RUNS, endOnFailure: true });
+    await expect(run).rejects.toMatchObject({ cause: expect.any(AssertionError) });
   });
 });

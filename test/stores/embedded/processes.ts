@@ -1,7 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 
 /** Another process that does something with a store: see `program.ts`. */
@@ -28,7 +27,7 @@ export class Program implements AsyncDisposable {
 
   /** Resolves when it has said so many lines. */
   async said(count: number): Promise<void> {
-    const { promise: ended, resolve: end } = createDeferred<void>();
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     const check = () => {
       if (this.lines.length >= count) end();
     };

@@ -13,7 +13,7 @@ import { Program } from "./processes.ts";
 const acts: Readonly<Record<string, (store: EmbeddedStore, args: string[]) => Promise<void>>> = {
   /** Adds 1 to a number, guarded, so many times. */
   increment: async (store, [times = "1"]) => {
-    for (let done = 0; done < Number(times); ) {
+    for (let done = 0; done < Number(times);) {
       const entry = await store.get("number");
       const value = Buffer.from(
         String(Number(entry ? Buffer.from(entry.value).toString() : 0) + 1),

@@ -147,7 +147,7 @@ describe.each(ETCD_LINES)("a cluster of etcd %s", (line) => {
     await using store = await openEtcdStore(optionsOf(server.url));
     for (let n = 0; n < 5; n += 1) await store.commit([putPart(`gone/${n}`)]);
     const watch = store.watch(prefixRange("gone/"), { after: 1 })[Symbol.asyncIterator]();
-    for (let seen = 0; seen < 5; ) seen += (await watch.next()).value.events.length;
+    for (let seen = 0; seen < 5;) seen += (await watch.next()).value.events.length;
     const next = expect(watch.next()).rejects.toMatchObject({
       code: "HISTORY_LOST",
       compactRevision: 0,

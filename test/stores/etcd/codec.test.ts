@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 import { generateCodec, NESTED_ONLY } from "../../../scripts/proto.mjs";
@@ -132,9 +132,9 @@ describe("codec", () => {
     expect(readFileSync(GENERATED, "utf8")).toBe(made);
   });
 
-  test.each(requests)("%s: protobufjs reads what we write", (name) => {
+  test.each(requests)("%s: protobufjs reads what we write", async (name) => {
     const type = reflected(name);
-    fc.assert(
+    await fc.assert(
       fc.property(message(type, 4), ({ ours, theirs }) => {
         const bytes = functions[`encode${name}`]?.(ours as never) as Uint8Array;
         const read = type.toObject(type.decode(bytes), CONVERSION);
@@ -144,9 +144,9 @@ describe("codec", () => {
     );
   });
 
-  test.each(responses)("%s: we read what protobufjs writes", (name) => {
+  test.each(responses)("%s: we read what protobufjs writes", async (name) => {
     const type = reflected(name);
-    fc.assert(
+    await fc.assert(
       fc.property(message(type, 4), ({ ours, theirs }) => {
         const bytes = type.encode(type.fromObject(theirs as Plain)).finish();
         const read = functions[`decode${name}`]?.(bytes as never);
@@ -211,8 +211,8 @@ describe("codec", () => {
 });
 
 describe("keys", () => {
-  test("any bytes become text that gives the same bytes back", () => {
-    fc.assert(
+  test("any bytes become text that gives the same bytes back", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 24 }), (bytes) => {
         const writer = wire.createWriter();
         const text = wire.readKey(wire.createReader(writer.bytes(bytes).finish()));

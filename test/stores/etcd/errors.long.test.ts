@@ -176,7 +176,7 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
     const said = new Map<string, string>();
     let breaking = true;
     const breaker = (async () => {
-      for (let next = 0; breaking; ) {
+      for (let next = 0; breaking;) {
         await systemClock.sleep(5 + 20 * random.next());
         // On a slow machine, a break at each tick would let hardly any commit through.
         if (said.size < next) continue;

@@ -23,7 +23,7 @@ async function serve(handler: Handler, settings: Settings = {}) {
   const server: Http2Server = createServer({ settings });
   const sessions: ServerHttp2Session[] = [];
   server.on("session", (session) => sessions.push(session));
-  server.on("stream", (stream, headers) => {
+  server.on("stream", (stream: ServerHttp2Stream, headers) => {
     stream.on("error", () => {});
     handler(stream, headers);
   });

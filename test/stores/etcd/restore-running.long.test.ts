@@ -2,7 +2,6 @@
 import { dirname, join } from "node:path";
 import { type TestContext, test, vi } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import type { Duration } from "../../../src/base/time/duration.ts";
 import { openEtcdStore } from "../../../src/store/etcd/index.ts";
 import { del, type Part, put } from "../../../src/store/part.ts";
@@ -100,7 +99,7 @@ test.concurrent.for(["limited", "parent"])(
 );
 
 test.concurrent("restore: a task runs again although the rest of its batch ends first", async (context) => {
-  const gates = { a: createDeferred<void>(), b: createDeferred<void>() };
+  const gates = { a: Promise.withResolvers<void>(), b: Promise.withResolvers<void>() };
   const hold = defineTask({ name: "hold", run: (name: "a" | "b") => gates[name].promise });
   const { snapshot, restore, untilState, together } = await setup(context, [hold]);
   await together(() => Promise.all([hold.delay("a", { id: "a" }), hold.delay("b", { id: "b" })]));
@@ -115,8 +114,8 @@ test.concurrent("restore: a task runs again although the rest of its batch ends 
 });
 
 test.concurrent("restore: a workflow ends although the store has lost its first step", async (context) => {
-  const [begun, before] = [createDeferred<void>(), createDeferred<void>()];
-  const [reached, after] = [createDeferred<void>(), createDeferred<void>()];
+  const [begun, before] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const [reached, after] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const flow = defineTask({
     name: "flow",
     atMostOnce: true,
@@ -144,7 +143,7 @@ test.concurrent("restore: a workflow ends although the store has lost its first 
 });
 
 test.concurrent("restore: a worker gives back the permits that it had lent", async (context) => {
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const hold = defineTask({
     name: "hold",
     limit: { running: 16 },
@@ -162,7 +161,7 @@ test.concurrent("restore: a worker gives back the permits that it had lent", asy
 });
 
 test.concurrent("restore: a handler that outlived its attempt holds no permit", async (context) => {
-  const [begun, gate] = [createDeferred<void>(), createDeferred<void>()];
+  const [begun, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const run = () => {
     begun.resolve();
     return gate.promise;

@@ -278,7 +278,7 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
     const next = late.next();
     for (let n = 1; n <= 10; n += 1) {
       await store.commit([putPart(`cut/${n}`)]);
-      for (let seen = 0; seen === 0; ) seen = (await caughtUp.next()).value.events.length;
+      for (let seen = 0; seen === 0;) seen = (await caughtUp.next()).value.events.length;
     }
     await store.compact(after + 8);
     proxy.mode = "pass";

@@ -48,7 +48,7 @@ async function logRowsRead(server: PostgresServer): Promise<number> {
 }
 
 async function* poll(store: Store, start: Revision): AsyncGenerator<TaskChange> {
-  for (let after = start; ; ) {
+  for (let after = start; ;) {
     const page = await pollChanges(store, { after }, 60_000, { clock: systemClock });
     yield* page.changes;
     after = page.after;

@@ -1,7 +1,6 @@
 /** A row that is deleted with SQL leaves no event in the log. */
 import { describe, expect, test, vi } from "vitest";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { openSession } from "../../../src/coordination/session.ts";
 import { createApp, defineTask, openStore, type Store } from "../../../src/index.ts";
@@ -66,7 +65,7 @@ describe.each(SETUPS)("$name", (setup) => {
 
 test("a busy worker aborts its handler, and an idle one survives an emptied table", async () => {
   await using server = await startPostgres();
-  const started = createDeferred<AbortSignal>();
+  const started = Promise.withResolvers<AbortSignal>();
   let runs = 0;
   const job = defineTask({
     name: "job",

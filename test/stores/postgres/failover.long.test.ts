@@ -3,7 +3,6 @@ import pg from "pg";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { postgresSite, type Site } from "../../../chaos/restores/sites.ts";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createApp, defineTask, openStore, type Store } from "../../../src/index.ts";
 import { EpochStore } from "../../../src/store/epoch-store.ts";
 import { type Part, put } from "../../../src/store/part.ts";
@@ -162,7 +161,11 @@ test.each([
   await using opened = await openStore(role === "one role" ? site.url : await ownRoleAt(site));
   const verdicts = verdictsOf(opened);
   const store = new HoldingStore(opened);
-  const [reached, marked, back] = [createDeferred(), createDeferred(), createDeferred<void>()];
+  const [reached, marked, back] = [
+    Promise.withResolvers(),
+    Promise.withResolvers(),
+    Promise.withResolvers<void>(),
+  ];
   const move = (half: string) => async (tx: pg.PoolClient) =>
     void (await tx.query("insert into moves values ($1)", [half]));
   const transfer = defineTask({
@@ -175,7 +178,7 @@ test.each([
       await ctx.transaction("credit", db, move("credit"));
     },
   });
-  const reporting = createDeferred<AbortSignal>();
+  const reporting = Promise.withResolvers<AbortSignal>();
   const report = defineTask({
     name: "report",
     run(_: undefined, { signal }) {

@@ -1,5 +1,5 @@
 /** Values in hints save reads of the log, and change no event. No store ticks here. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { del, keyAbsent, keyPresent, type Part, put } from "../../../src/store/part.ts";
@@ -66,7 +66,7 @@ test("events from hints equal those of the log, which is read only if it must be
   const delivered: unknown[] = [];
   let withoutRead = 0;
   using reads = countLogReads();
-  const property = fc.asyncProperty(anyCommit, async ({ isOwn, changes }) => {
+  const property = fc.property(anyCommit, async ({ isOwn, changes }) => {
     const parts = changes.map(({ key, value, kind }): Part => {
       if (kind === "delete") return { guards: [keyPresent(key)], writes: [del(key)] };
       const guards = kind === "refused" ? [keyAbsent("mark")] : [];

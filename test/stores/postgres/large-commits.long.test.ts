@@ -1,6 +1,6 @@
 /** Commits of many parts, whose guards the client arranges so that the server reads less. */
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { del, type Guard, guardHolds, keyAbsent, type Part, put } from "../../../src/store/part.ts";
@@ -65,7 +65,10 @@ test.each(["this release", "0.4.0"])("each part is judged alone by the SQL of %s
   ]);
   const outcomes = new Set<string>();
   let before = await read();
-  for (const drawn of fc.sample(fc.array(PART, { minLength: 1 }), { seed: 1, numRuns: 300 })) {
+  for (const drawn of await fc.sample(fc.array(PART, { minLength: 1 }), {
+    seed: 1,
+    numRuns: 300,
+  })) {
     const parts = drawn.map((part, index) => partOf(part, index, before));
     const results = await store.commit(parts);
     const expected = new Map([...before].map(([key, { version }]) => [key, version]));

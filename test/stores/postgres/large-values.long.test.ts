@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { del, put } from "../../../src/store/part.ts";
@@ -46,7 +46,7 @@ async function writeSome(store: Store, seed: number, states: States): Promise<vo
     states.set(revision, entries);
   };
   const { id } = await store.grant(300_000);
-  for (const changes of fc.sample(COMMIT, { seed, numRuns: 20 })) {
+  for (const changes of await fc.sample(COMMIT, { seed, numRuns: 20 })) {
     const writes = changes.map(({ key, bytes, isLeased }) =>
       bytes === null
         ? del(key)

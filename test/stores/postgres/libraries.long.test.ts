@@ -357,9 +357,6 @@ function testLibrary(
   });
 }
 
-/** MikroORM 7 needs Node 22. */
-const isSupported = (name: string) => name !== "MikroORM" || !process.version.startsWith("v20.");
-
 test("libraries for other databases are refused, as db and as tx", async () => {
   const { drizzle } = await importLibrary("drizzle-orm/sqlite-proxy");
   const { Kysely, MysqlDialect } = await importLibrary("kysely");
@@ -403,7 +400,7 @@ describe.each(SETUPS)("$name", (setup) => {
     await pool.end();
   });
 
-  const supported = Object.entries(LIBRARIES).filter(([name]) => isSupported(name));
+  const supported = Object.entries(LIBRARIES);
   const newest = supported.filter(([name]) => !name.endsWith("postgres.js 3"));
   describe.each(setup.isPooled ? extent(newest, supported) : supported)(
     "tx of %s",

@@ -124,10 +124,7 @@ const LIBRARIES: Readonly<Record<string, () => Promise<Query[]>>> = {
   },
 };
 
-/** MikroORM 7 needs Node 22. */
-const isSupported = (name: string) => name !== "MikroORM" || !process.version.startsWith("v20.");
-
-test.each(Object.entries(LIBRARIES).filter(([name]) => isSupported(name)))(
+test.each(Object.entries(LIBRARIES))(
   "results of %s are the same plain values in the first run and in a replay",
   async (_, connect) => {
     await database.server.sql("truncate orders", "shop");

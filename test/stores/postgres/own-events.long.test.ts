@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { openStore } from "../../../src/index.ts";
 import { del, keyAbsent, keyPresent, put } from "../../../src/store/part.ts";
@@ -32,7 +32,7 @@ test("postgres: a process gets the same events for its own commits as the log ha
   const after = await putText(store, "start");
   const live = eventsUntilEnd(store, after);
   using reads = vi.spyOn(Database.prototype, "read");
-  for (const changes of fc.sample(COMMIT, { seed: 1, numRuns: 300 })) {
+  for (const changes of await fc.sample(COMMIT, { seed: 1, numRuns: 300 })) {
     await store.commit(
       changes.map(({ key, guard, value, isLeased }) => ({
         guards: guard ? [guard(key)] : [],

@@ -2,7 +2,6 @@
 import pg from "pg";
 import { beforeAll, beforeEach, describe, expect, expectTypeOf, test } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import {
   again,
@@ -58,7 +57,7 @@ function runner(hooks: {
 
 /** Holds up whoever passes it, until it is opened. */
 function gate() {
-  const [reached, opened] = [createDeferred<void>(), createDeferred<void>()];
+  const [reached, opened] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const pass = () => {
     reached.resolve();
     return opened.promise;
@@ -284,7 +283,7 @@ describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => 
     "%s: conflicts and deadlocks use no try",
     async (level) => {
       const db = runner({ mode: `ISOLATION LEVEL ${level}` });
-      const both = createDeferred<void>();
+      const both = Promise.withResolvers<void>();
       let calls = 0;
       await pool.query("insert into bookings values (0), (1)");
       await using shop = await open((ctx, own) =>
@@ -306,7 +305,7 @@ describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => 
     "%s: the database stops an attempt that wakes after its row was removed",
     async (level) => {
       const frozen = gate();
-      const woken = createDeferred<unknown>();
+      const woken = Promise.withResolvers<unknown>();
       const slow = runner({
         mode: `ISOLATION LEVEL ${level}`,
         begun: (tx) => tx.query("select 1").then(frozen.pass),

@@ -1,7 +1,7 @@
 /** The SQL views, compared with the API. */
 
 import { readFile } from "node:fs/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
 import { readTree } from "../../../src/backend/task-tree.ts";
 import { createApp, defineTask, openStore } from "../../../src/index.ts";
@@ -89,7 +89,7 @@ describe.each(POSTGRES_VERSIONS)("PostgreSQL %i", (version) => {
     await using client = await connect(db.url);
     let count = 0;
     for (const state of [undefined, ...TASK_STATES]) {
-      const agrees = fc.asyncProperty(specs, states, async (spec, rest) => {
+      const agrees = fc.property(specs, states, async (spec, rest) => {
         const id = `t${++count}`;
         await db.put(`task/${id}#spec`, { ...SPEC, id, ...spec });
         if (state) await db.put(`task/${id}#state`, { v: 1, state, ...rest });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { checkLinearizable, type Model, type Timed } from "../../../chaos/linear/checker.ts";
 import { judgeStoreOps, staleAnswers } from "../../../chaos/linear/store-model.ts";
@@ -111,8 +111,8 @@ const anyOp = fc
     return { kind, value, ...timed(start, known || kind === "read" ? end : undefined) };
   });
 
-test("the checker says what trying every order says", () => {
-  fc.assert(
+test("the checker says what trying every order says", async () => {
+  await fc.assert(
     fc.property(fc.array(anyOp, { maxLength: 6 }), (ops) => {
       expect(checkLinearizable(register, ops)).toBe(bruteForce(ops) ? "yes" : "no");
     }),

@@ -1,7 +1,6 @@
 /** Calls by labels between workers and agents of an older release and of this one. */
 import { join } from "node:path";
 import { beforeAll, expect, test, vi } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import * as current from "../../../src/index.ts";
 import { AgentConnection } from "../../../src/kinds/rpc/agent-connection.ts";
@@ -35,7 +34,7 @@ async function openMixed(options: { atMostOnce?: boolean; agent?: string } = {})
     return app;
   };
   const work = (input: { deaf?: true } | undefined, call: currentRpc.AgentCall) => {
-    const { promise, resolve, reject } = createDeferred<unknown>();
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     calls.push({ call, end: resolve });
     call.signal.addEventListener("abort", () => input?.deaf || reject(call.signal.reason));
     return promise;

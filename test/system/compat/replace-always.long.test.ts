@@ -1,7 +1,6 @@
 /** `replace: "always"` beside the previous release. */
 import { beforeAll, expect, test } from "vitest";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { ChatRefusedError, createChatHandler } from "../../../src/dashboard/index.ts";
 import * as current from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
@@ -22,7 +21,7 @@ beforeAll(async () => {
 
 /** Starts a worker of a release. Its task with the input "late" succeeds once it is cancelled. */
 async function work(release: typeof current, store: NonNullable<current.AppOptions["store"]>) {
-  const began = createDeferred<void>();
+  const began = Promise.withResolvers<void>();
   const run = async (input: string, ctx: current.TaskContext) => {
     if (input !== "late") return input;
     began.resolve();

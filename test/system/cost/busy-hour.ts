@@ -1,7 +1,7 @@
 /**
  * A virtual hour of two workers with default options, alerts, metrics and an open dashboard. Tasks
  * arrive all the time, no Beat leads for long, one worker is replaced, and one is killed.
- * To see what the calls are, run with Node 26: node test/system/cost/busy-hour.ts 1000
+ * To see what the calls are, run: node test/system/cost/busy-hour.ts 1000
  */
 import { ViewCache } from "../../../src/dashboard/view-cache.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";

@@ -1,6 +1,6 @@
 /**
  * A virtual hour in which three workers and their Beat have nothing to do.
- * To see what the calls are, run with Node 26: node test/system/cost/idle-hour.ts delayed 1000
+ * To see what the calls are, run: node test/system/cost/idle-hour.ts delayed 1000
  */
 import { parseArgs } from "node:util";
 import type { App } from "../../../src/app/app.ts";

@@ -1,6 +1,6 @@
 /**
  * What each look at a limited and a delayed backlog receives from the store.
- * To see the bytes, run with Node 26: node test/system/cost/looks.ts 2000 3000
+ * To see the bytes, run: node test/system/cost/looks.ts 2000 3000
  */
 import { whyLimit } from "../../../src/broker/why/why-limit.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";

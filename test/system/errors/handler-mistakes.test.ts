@@ -1,6 +1,5 @@
 import { once } from "node:events";
 import { expect, test } from "vitest";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { again, defineTask, type TaskContext } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 
@@ -51,7 +50,7 @@ test.each([
   [true, "The attempt timed out after 2000 ms."],
   [false, "did not finish within 2000 ms. It ignored ctx.signal for another 10000 ms."],
 ])("errors: a timeout gives the time that was set (handler stops: %s)", async (stops, message) => {
-  const [started, released] = [createDeferred<void>(), createDeferred<void>()];
+  const [started, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const task = defineTask({
     name: "task",
     timeout: "2s",

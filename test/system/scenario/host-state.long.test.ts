@@ -1,14 +1,11 @@
 /** etask leaves its host process as it found it. Each use gets a process, so none hides another. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { beforeAll, describe, expect, test } from "vitest";
-import { findNode } from "../../../scripts/node.mjs";
+import { describe, expect, test } from "vitest";
 import { HttpServer, json } from "../../features/http/http-server.ts";
 import { ROOT, runIn } from "../../repo/package/installed.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
-import { extent } from "../../support/extent.ts";
-import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { openFolder } from "../../support/program.ts";
 
@@ -95,18 +92,7 @@ const FEATURES: Readonly<Record<string, string>> = {
     await runHandler(echo, 1);`,
 };
 
-const CURRENT = process.versions.node.split(".")[0] ?? "";
-
-// The fetch of Node 20 fails with a foreign dispatcher, while that of Node 26 does not.
-const LINES = extent(["20"], [...new Set(["20", CURRENT])]);
-
-describe.each(LINES)("on Node %s, the process is unchanged", (line) => {
-  let node = process.execPath;
-
-  beforeAll(async () => {
-    if (line !== CURRENT) node = join(await findNode(line), "node");
-  }, 2 * HANG_MS);
-
+describe("the process is unchanged", () => {
   /** Runs `code`, and then an upload by the application's own `fetch`. */
   async function changesBy(code: string): Promise<string[]> {
     await using server = await HttpServer.open((_request, response) => json(response, "stored"));
@@ -125,7 +111,12 @@ describe.each(LINES)("on Node %s, the process is unchanged", (line) => {
       );
       console.log(JSON.stringify(changes));
     `;
-    const ended = await runIn(ROOT, node, ["--input-type=module", "-e", program], 100_000);
+    const ended = await runIn(
+      ROOT,
+      process.execPath,
+      ["--input-type=module", "-e", program],
+      100_000,
+    );
     expect(ended.code, ended.stderr).toBe(0);
     return JSON.parse(ended.stdout).filter((name: string) => !DOCUMENTED.test(name));
   }

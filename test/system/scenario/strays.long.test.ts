@@ -7,7 +7,6 @@ import { openFolder, Program } from "../../support/program.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { note } from "./tasks.ts";
 
-const IS_KNOWN = Number.parseInt(process.versions.node, 10) >= 24;
 const PROGRAM = new URL("./strays-process.ts", import.meta.url);
 
 /** An app that runs nothing, and how to start workers on its store. */
@@ -58,10 +57,9 @@ test.each([
       await using worker = await world.start(how);
       expect(await worker.ended).toBe(1);
       await dropSessions(world.app);
-      // Before Node 24 it is known from the second time on.
-      const first =
-        deaths > 0 || IS_KNOWN ? "came from task" : "the main program, or one of the tasks";
-      expect(await worker.line(new RegExp(`${first}.* ${stray.id} \\(stray\\)`))).toBeTruthy();
+      expect(
+        await worker.line(new RegExp(`came from task.* ${stray.id} \\(stray\\)`)),
+      ).toBeTruthy();
       // The place is that of the program.
       const shown = worker.lines.findIndex((line) => line.startsWith("Error: left alone"));
       expect(worker.lines.slice(shown - 4, shown).join("\n")).toContain("strays-process");
@@ -71,7 +69,7 @@ test.each([
     expect(await beside.settle()).toMatchObject({ state: "succeeded" });
     const entry = await world.app.store.get(`task/${beside.id}#state`);
     const { lost = 0 } = entry ? decodeState(entry.value) : {};
-    expect(lost).toBe(IS_KNOWN ? 0 : 1);
+    expect(lost).toBe(0);
   },
 );
 

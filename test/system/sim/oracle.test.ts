@@ -4,7 +4,6 @@ import { Recorder } from "../../../chaos/recorder.ts";
 import { Oracle } from "../../../sim/oracle/oracle.ts";
 import { Ledger } from "../../../sim/world/ledger.ts";
 import { createApp } from "../../../src/app/app.ts";
-import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { openStore } from "../../../src/store/open-store.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
@@ -15,7 +14,7 @@ const COUNT = 200;
 
 /** Begins the first task of a `ctx.map` behind later ones, as etcd may when an answer is lost. */
 class DisorderlyStore extends PassingStore {
-  readonly #laterBegan = createDeferred<void>();
+  readonly #laterBegan = Promise.withResolvers<void>();
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));

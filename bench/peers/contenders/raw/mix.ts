@@ -156,7 +156,7 @@ function templateOf(part: Part, id: string, others: readonly string[]): PartTemp
 
 function splitBytes(bytes: Buffer, gap: Buffer): Buffer[] {
   const found: Buffer[] = [];
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const at = bytes.indexOf(gap, from);
     if (at < 0) return [...found, bytes.subarray(from)];
     found.push(bytes.subarray(from, at));

@@ -147,7 +147,7 @@ export function readKey(reader: Reader): string {
 /** Decodes UTF-8, and maps each invalid byte to a lone surrogate; see {@link readKey}. */
 function escapedKey(bytes: Uint8Array): string {
   let text = "";
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = [1, 2, 3, 4].find((count) => isCharacter(bytes.subarray(at, at + count)));
     text +=
       length === undefined

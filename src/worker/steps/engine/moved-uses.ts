@@ -147,7 +147,7 @@ export class MovedUses {
       const isLater = step && step.created > created && step.record.fence > created;
       return isLater && this.#causes.get(key)?.wasAhead === false;
     };
-    for (let key = workflow.lastDelivered; isAdded(key); ) {
+    for (let key = workflow.lastDelivered; isAdded(key);) {
       const cause = this.#causes.get(key) as Cause;
       if (this.isSameEvent(askedAfter, cause.event)) return true;
       key = cause.key;

@@ -6,7 +6,6 @@
  * replaces. So if a request is sent twice, the late copy cannot move a record to a later revision.
  */
 
-import type { Deferred } from "../../../base/async/deferred.ts";
 import { PART_OPS_MAX, partBytes } from "../../../store/limits.ts";
 import { keyUnchanged, type Write } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
@@ -34,7 +33,7 @@ interface QueuedRecord {
   /** Further writes that must commit together with the record. */
   readonly also: readonly Write[];
   /** Settles when the record is stored. Absent if nobody waits for that. */
-  readonly done?: Deferred<StoredStep>;
+  readonly done?: PromiseWithResolvers<StoredStep>;
 }
 
 /** The journal's copy of the stored records. */

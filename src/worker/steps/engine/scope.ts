@@ -5,9 +5,6 @@
  * A new step must know which branch requests it, also after an `await`. So an `AsyncLocalStorage`
  * holds the "context" of the running code: its scope and, inside a `ctx.step`, the "try", which is
  * one call of that step's function.
- *
- * On Node 20, every promise of a process costs three times as much while such a storage is in use.
- * So it is enabled only while a handler runs that may be a workflow.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
@@ -89,22 +86,8 @@ export interface Context {
 }
 
 const CONTEXT = new AsyncLocalStorage<Context | undefined>();
-/** The number of callers of `useContexts` that have not released it yet. */
-let users = 0;
 
-/** Keeps the storage enabled until the returned function is first called. */
-export function useContexts(): () => void {
-  let isReleased = false;
-  users += 1;
-  return () => {
-    if (isReleased) return;
-    isReleased = true;
-    users -= 1;
-    if (users === 0) CONTEXT.disable();
-  };
-}
-
-/** Calls `work` in a context. The caller must have called {@link useContexts}. */
+/** Calls `work` in a context. */
 export function runIn<Out>(context: Context, work: () => Out): Out {
   return CONTEXT.run(context, work);
 }
@@ -116,5 +99,5 @@ export function withoutContext<Out>(work: () => Out): Out {
 
 /** The context of the running code, if it has one. */
 export function currentContext(): Context | undefined {
-  return users > 0 ? CONTEXT.getStore() : undefined;
+  return CONTEXT.getStore();
 }

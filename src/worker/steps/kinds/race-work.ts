@@ -14,15 +14,12 @@ import { publish } from "../../../base/events/events.ts";
 import type { Position, RaceRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import { raceIn } from "../../../task/steps/step-record.ts";
 import type { StepFields } from "../engine/journal.ts";
-import { type Scope, useContexts } from "../engine/scope.ts";
+import type { Scope } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
 import type { Result } from "../engine/step-state.ts";
 import { listenTo } from "../heuristics/awaited.ts";
 import { CallbackWork } from "./callback.ts";
 import { cancelTasks } from "./cancel-tasks.ts";
-
-/** How long a loser may continue with I/O of its own after the end of its handler. */
-const UNWIND_MS_MAX = 60_000;
 
 /** One competitor in a race. */
 export interface Branch {
@@ -109,7 +106,6 @@ export class RaceWork implements StepWork {
       for (const step of scope?.steps ?? []) engine.abandon(step);
     }
     this.#cancelLosingTasks(stored, race);
-    this.#keepContextsForLosers();
     const steps = this.#losers.flatMap(({ scope }) => scope?.steps ?? []);
     return engine.undos.undoLosers(steps, race.lost);
   }
@@ -169,19 +165,6 @@ export class RaceWork implements StepWork {
       const { at: _at, fence: _fence, ...fields } = stored.record;
       engine.journal.writeLater(key, { ...fields, result: { ...race, cancelled: 1 } });
     });
-  }
-
-  /**
-   * A loser's later steps must reject even if the handler has ended, or its `finally` never runs.
-   * So keep the async contexts, which tell a step its scope, until the losers have settled.
-   */
-  #keepContextsForLosers(): void {
-    const unsettled = this.#losers.filter(({ scope, result }) => scope && !result);
-    if (unsettled.length === 0) return;
-    const release = useContexts();
-    const cancelTimer = this.step.engine.host.runtime.clock.after(UNWIND_MS_MAX, release);
-    const allSettled = Promise.allSettled(unsettled.map(({ value }) => value));
-    allSettled.then(cancelTimer).then(release);
   }
 }
 

@@ -8,7 +8,6 @@
  */
 
 import { AsyncResource } from "node:async_hooks";
-import { createDeferred } from "../../../base/async/deferred.ts";
 import { publish } from "../../../base/events/events.ts";
 import type { CancelTimer } from "../../../base/time/clock.ts";
 import { AttemptAbort } from "../../../task/attempts/attempt-abort.ts";
@@ -21,7 +20,7 @@ import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
 import type { FailedTry, StepRecord } from "../../../task/steps/step-record.ts";
 import { failedTriesIn, withFailedTry } from "../../../task/steps/step-tries.ts";
 import type { StepFields } from "../engine/journal.ts";
-import { type RunningTry, runIn, type Scope, useContexts } from "../engine/scope.ts";
+import { type RunningTry, runIn, type Scope } from "../engine/scope.ts";
 import type { Step } from "../engine/step.ts";
 import type { StepState } from "../engine/step-state.ts";
 
@@ -41,7 +40,7 @@ class Try implements RunningTry {
   /** The workflow has stopped waiting for the code, which has ended or was abandoned. */
   hasEnded = false;
   /** Rejects, without a reason, to stop waiting for code that ignores its abort signal. */
-  readonly abandoned = createDeferred<never>();
+  readonly abandoned = Promise.withResolvers<never>();
   readonly timers: CancelTimer[] = [];
   readonly abortState = new AttemptAbort();
   #context: AsyncResource | undefined;
@@ -214,10 +213,8 @@ export class StepTries {
     if (softMs !== undefined) call.timers.push(host.runtime.clock.after(softMs, onSoftLimit));
     if (hardMs !== undefined) call.timers.push(host.runtime.clock.after(hardMs, onHardLimit));
     this.#running = call;
-    const release = useContexts();
     const running = call.run(this.#step.scope, work).finally(() => {
       call.isOver = true;
-      release();
     });
     try {
       return await Promise.race([running, call.abandoned.promise]);

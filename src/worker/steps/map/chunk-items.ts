@@ -56,7 +56,7 @@ export async function* readItems(
   const reader = new PageReader(store);
   const { length } = spec.input as readonly unknown[];
   const { end } = itemsRange(id);
-  for (let index = 0; index < length; ) {
+  for (let index = 0; index < length;) {
     const range = { start: itemKey(id, index), end };
     const limit = Math.min(length - index, PAGE_ITEMS);
     const { entries } = await untilAnswered(() => reader.range(range, { limit }), runtime, giveUp);

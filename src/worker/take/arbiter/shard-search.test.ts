@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../../../test/support/extent.ts";
 import { systemClock } from "../../../base/time/clock.ts";
@@ -102,7 +102,7 @@ test("search: no shard hides what can be run in another, whatever else waits the
     count: fc.constantFrom(1, 3, 150),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(some, { maxLength: 6 }), async (all) => {
+    fc.property(fc.array(some, { maxLength: 6 }), async (all) => {
       const { find, known } = setup(all);
       const positions = new Map(known.map(({ id, queue }) => [id, `${queue}/${shardOf(id)}`]));
       const found = await find(shardsOf("a", "a-b", "b", "c"));

@@ -6,7 +6,6 @@
  * queues to one queue, and from there to one shard.
  */
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
-import { groupBy } from "../../../base/collections/group-by.ts";
 import { remember } from "../../../base/collections/remember.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { inRange, type KeyRange } from "../../../store/range.ts";
@@ -174,5 +173,5 @@ function areSame(entries: readonly Entry[], others: readonly Entry[]): boolean {
 }
 
 function byQueue(shards: readonly ShardToRead[]): (readonly ShardToRead[])[] {
-  return [...groupBy(shards, ({ queue }) => queue).values()];
+  return [...Map.groupBy(shards, ({ queue }) => queue).values()];
 }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { QUEUE_SHARDS, shardOf } from "../../../task/keys/ready-keys.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
@@ -27,8 +27,8 @@ function sharesOf(worker: string, workers: readonly string[], queue: string) {
   return new Map(shares.filter(([, { index }]) => index >= 0));
 }
 
-test("shares: each task has one worker, in whatever order the workers are listed", () => {
-  fc.assert(
+test("shares: each task has one worker, in whatever order the workers are listed", async () => {
+  await fc.assert(
     fc.property(names(40), fc.uuid(), (workers, id) => {
       const own = (share: Share | undefined) => share !== undefined && isInShare(share, id);
       const takers = divide(workers).filter((shares) => own(shares.get(shardOf(id))));
@@ -38,8 +38,8 @@ test("shares: each task has one worker, in whatever order the workers are listed
   );
 });
 
-test("shares: no worker has none, and none has two shards more than another", () => {
-  fc.assert(
+test("shares: no worker has none, and none has two shards more than another", async () => {
+  await fc.assert(
     fc.property(names(40), fc.constantFrom("q", "mail"), (workers, queue) => {
       const shares = divide(workers, queue);
       const counts = shares.map(({ size }) => size);

@@ -10,7 +10,6 @@
  * start now. The worker goes on taking during that listing, and the subqueues keep their order.
  */
 import { Breather } from "../../../base/async/breather.ts";
-import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
 import { within } from "../../../base/async/within.ts";
 import { RangeFollower } from "../../../coordination/follower.ts";
 import type { KeyRange } from "../../../store/range.ts";
@@ -36,12 +35,12 @@ export class SubqueueFollower implements TakingSource {
   revision: Revision = 0;
   readonly #deps: SubqueuesDeps;
   readonly #range: KeyRange;
-  readonly #firstHeads = createDeferred<void>();
-  readonly #permitsKnown = createDeferred<void>();
+  readonly #firstHeads = Promise.withResolvers<void>();
+  readonly #permitsKnown = Promise.withResolvers<void>();
   readonly #follower = new RangeFollower();
   readonly #retrySoon: () => void;
   /** Resolves after the next batch of the watch. */
-  #nextBatch: Deferred<true> | undefined;
+  #nextBatch: PromiseWithResolvers<true> | undefined;
 
   constructor(deps: SubqueuesDeps, queue: string) {
     this.queue = queue;
@@ -82,7 +81,7 @@ export class SubqueueFollower implements TakingSource {
     const { clock } = this.#deps.runtime;
     const until = clock.monotonic() + ms;
     while (this.revision < revision) {
-      this.#nextBatch ??= createDeferred<true>();
+      this.#nextBatch ??= Promise.withResolvers<true>();
       const bounds = { ms: Math.max(1, until - clock.monotonic()), clock };
       if (!(await within(this.#nextBatch.promise, bounds))) return false;
     }

@@ -14,7 +14,6 @@
  * at a random bucket, and gets the subqueues of several buckets together.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
-import { groupBy } from "../../../base/collections/group-by.ts";
 import { type Clock, nextTurn } from "../../../base/time/clock.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { RangeSource } from "../../../store/page-reader.ts";
@@ -82,7 +81,7 @@ export async function* readSubqueueHeads(
   const large: ({ names: string } & Omit<BucketRead, "range">)[] = [];
   const early = new EarlyHeads();
   // First phase: pages across all subqueues. `names` are the limit names at which a page ends.
-  for (let page = first; ; ) {
+  for (let page = first; ;) {
     const heads = headsIn(page);
     const last = page.more ? page.entries.at(-1) : undefined;
     const names = last && limitNamesIn(last.key);
@@ -194,7 +193,7 @@ async function readPage(
 
 /** Groups the entries of a page by subqueue, and keeps the first few of each. */
 function headsIn({ entries, more }: RangePage): SubqueueHead[] {
-  const subqueues = groupBy(entries, ({ key }) => rangeOfOwnSubqueue(key).start);
+  const subqueues = Map.groupBy(entries, ({ key }) => rangeOfOwnSubqueue(key).start);
   return Array.from(subqueues.values(), (subqueue, at) => {
     const mayGoOn = more && at === subqueues.size - 1;
     const head = subqueue.slice(0, HEAD_SIZE);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
@@ -180,7 +180,7 @@ const STEPS = fc.array(
 );
 
 test("subqueues: the next task is the first with permits when all tasks are sorted", async () => {
-  const property = fc.asyncProperty(STEPS, async (steps) => {
+  const property = fc.property(STEPS, async (steps) => {
     const { subqueues, store, taken, clock } = createSubqueues();
     const servedAt = new Map<unknown, number>();
     let tasks: Task[] = [];

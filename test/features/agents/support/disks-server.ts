@@ -9,7 +9,6 @@ import {
   type sendUnaryData,
 } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
-import { createDeferred } from "../../../../src/base/async/deferred.ts";
 
 /** The description of the service. */
 export const DISKS_PROTO: string = fileURLToPath(new URL("./disks.proto", import.meta.url));
@@ -52,7 +51,7 @@ export async function startDisks(handlers: DisksHandlers): Promise<DisksServer> 
     },
     Wipe: (stream: ServerWritableStream<FormatRequest, object>) => handlers.wipe?.(stream),
   });
-  const bound = createDeferred<number>();
+  const bound = Promise.withResolvers<number>();
   server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, port) =>
     error ? bound.reject(error) : bound.resolve(port),
   );

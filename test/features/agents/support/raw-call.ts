@@ -1,5 +1,4 @@
 import type { ServiceError } from "@grpc/grpc-js";
-import { createDeferred } from "../../../../src/base/async/deferred.ts";
 import type { Agent } from "../../../../src/kinds/rpc/agent.ts";
 import { AgentConnection } from "../../../../src/kinds/rpc/agent-connection.ts";
 import {
@@ -54,8 +53,8 @@ export class RawCaller implements Disposable {
       ...request,
     });
     const events: CallEvent[] = [];
-    const accepted = createDeferred<void>();
-    const ended = createDeferred<string>();
+    const accepted = Promise.withResolvers<void>();
+    const ended = Promise.withResolvers<string>();
     stream.on("data", (event: CallEvent) => {
       events.push(event);
       if (event.event === "accepted") accepted.resolve();

@@ -4,7 +4,6 @@
  * A comment `Difference:` marks what is left out because "Coming from BullMQ" lists it.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { createDeferred } from "../../../../src/base/async/deferred.ts";
 import type { Queue, QueueEvents, QueueOptions, Worker } from "../../../../src/bullmq/index.ts";
 import { HANG_MS } from "../../../support/hang.ts";
 import { type Library, Processor, type ScriptedJob } from "./processor.ts";
@@ -253,7 +252,10 @@ export class Player implements AsyncDisposable {
   }
 
   async #closeDuring(held: NewJob): Promise<unknown> {
-    const hold = { started: createDeferred<void>(), released: createDeferred<void>() };
+    const hold = {
+      started: Promise.withResolvers<void>(),
+      released: Promise.withResolvers<void>(),
+    };
     this.#processor.hold = hold;
     const job = await this.#add(held);
     await hold.started.promise;

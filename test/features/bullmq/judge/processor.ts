@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { createDeferred } from "../../../../src/base/async/deferred.ts";
 import type * as Layer from "../../../../src/bullmq/index.ts";
 import { type Act, LONG_MS, type Script, SHORT_MS } from "./programs.ts";
 
@@ -31,7 +30,7 @@ export class Processor {
   /** How often the last job with each id has run. */
   readonly runsById = new Map<string | undefined, number>();
   /** A run with the act `hold` resolves `started`, and waits for `released`. */
-  hold = { started: createDeferred<void>(), released: createDeferred<void>() };
+  hold = { started: Promise.withResolvers<void>(), released: Promise.withResolvers<void>() };
   readonly #turns = new Map<string, number>();
   readonly #library: Library;
   readonly #endsApart: boolean;
