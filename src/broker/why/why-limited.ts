@@ -60,7 +60,7 @@ export async function whyLimited(
     const obstacle = cache.obstacle([limit], now);
     if (!obstacle) return undefined;
     const describe = (holders: readonly LimitHolder[]) =>
-      fullReason(cache, limit, holders, task.tasksAhead, obstacle.until - now);
+      fullReason(cache, limit, holders, task.tasksAhead, obstacle.until - now, settings?.soleKey);
     if (limit.kind !== "starts") return whyFull(store, now, task, limit, describe, deadlocks);
     // A rate limit (`starts`) has no holders, unless its kind has changed since the enqueue.
     return describe(cache.inForce(limit).kind === "starts" ? [] : await holdersOf(store, limit));
@@ -166,11 +166,13 @@ function fullReason(
   holders: readonly LimitHolder[],
   tasksAhead: number,
   leftMs: number,
+  soleKey: string | undefined,
 ): WhyReason {
   const { name, key, kind } = cache.inForce(limit);
   const number = cache.numberOf(limit);
   const { count, perMs = 0 } = number;
-  const tasks = `${count} task${count === 1 ? "" : "s"}${key === undefined ? "" : ` for ${keyText(key)}`}`;
+  const whose = key === undefined || key === soleKey ? "" : ` for ${keyText(key)}`;
+  const tasks = `${count} task${count === 1 ? "" : "s"}${whose}`;
   const holdersText = holders.length === 0 ? "" : `: ${firstFew(holders.map(holderText), 3)}`;
   // `ageText` rounds down, so adding 999 ms rounds up to whole seconds.
   const next = Number.isFinite(leftMs) ? `; the next can start in ${ageText(leftMs + 999)}` : "";

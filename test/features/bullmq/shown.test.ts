@@ -18,9 +18,11 @@ test("bullmq: a limiter is shown and changed as the limit of its queue", async (
   const shown = { count: 10, perMs: 60_000, used: 10, waiting: 5 };
   expect(await listed()).toMatchObject([{ ...shown, limit: "bull-mail", keyed: false }]);
   expect((await app.limits.get("bull-mail")).perKey).toMatchObject([{ ...shown, key: undefined }]);
+  const { reasons } = await app.tasks.why(await add("last"));
+  expect(reasons[0].text).toContain("Limit bull-mail allows 10 tasks to start per 1m");
   await world.drive(app.limits.set("bull-mail", { starts: "12/1m" }));
   await world.clock.advance("10s");
-  expect(await listed()).toMatchObject([{ count: 12, used: 12, waiting: 3 }]);
+  expect(await listed()).toMatchObject([{ count: 12, used: 12, waiting: 4 }]);
 });
 
 test("bullmq: only an error that rules out further attempts is not retryable", async () => {
