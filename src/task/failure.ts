@@ -6,6 +6,7 @@ import { types } from "node:util";
 import { withoutUrlPasswords } from "../base/security/url-passwords.ts";
 import { shortened } from "../base/text/printable.ts";
 import { copyJson } from "../base/values/json.ts";
+import { LAST_ATTEMPT } from "../base/values/marks.ts";
 import { isError } from "../base/values/thrown.ts";
 import { factsIn, statedFacts, withFacts } from "./failure-facts.ts";
 import {
@@ -166,10 +167,10 @@ const rebuiltFinal = new WeakSet<object>();
 
 /**
  * Whether an error says that it must not be retried. `STEP_FAILED` does not count, because it is
- * always final, whatever the step has thrown.
+ * always final, whatever the step has thrown. Nor does the error of a layer's last attempt.
  */
 function isMarkedFinal(error: unknown): boolean {
-  if (!isError(error)) return false;
+  if (!isError(error) || safeField(error, LAST_ATTEMPT)) return false;
   const code = safeField(error, "code");
   if (code === "FINAL_ERROR" || rebuiltFinal.has(error)) return true;
   return safeField(error, "final") === true && code !== "STEP_FAILED";

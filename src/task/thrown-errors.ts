@@ -77,7 +77,7 @@ const FINAL_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /** Reads a property of a thrown value, whose getter or proxy may itself throw. */
-export function safeField(object: object, field: string | number): unknown {
+export function safeField(object: object, field: PropertyKey): unknown {
   return unlessThrows(() => Reflect.get(object, field));
 }
 

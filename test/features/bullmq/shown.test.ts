@@ -45,6 +45,21 @@ test("bullmq: only an error that rules out further attempts is not retryable", a
   expect((await ends())[1]).toBe("error 3");
 });
 
+test("bullmq: a job that has used its attempts is grouped and found by its cause's code", async () => {
+  const { world, app, posts, add, work } = await openShop();
+  await work(async ({ name: code }) => {
+    const cause = Object.assign(new Error("connect"), { code });
+    throw new TypeError("fetch failed", { cause });
+  });
+  const codes = ["ECONNREFUSED", "ENOTFOUND"];
+  const ids = [await add("ECONNREFUSED"), await add("ENOTFOUND", { attempts: 2 })];
+  await world.clock.advance("2m");
+  for (const [at, error] of codes.entries()) {
+    expect(posts.join()).toContain(`--reason error --error ${error} `);
+    expect((await app.tasks.list({ error })).items).toMatchObject([{ id: ids[at] }]);
+  }
+});
+
 test("bullmq: a duplicate is no cause for a warning", async () => {
   const warned: unknown[] = [];
   const note = (_: unknown, name: unknown) => void warned.push(name);
