@@ -18,9 +18,11 @@ test("bullmq: a limiter is shown and changed as the limit of its queue", async (
   const shown = { count: 10, perMs: 60_000, used: 10, waiting: 5 };
   expect(await listed()).toMatchObject([{ ...shown, limit: "bull-mail", keyed: false }]);
   expect((await app.limits.get("bull-mail")).perKey).toMatchObject([{ ...shown, key: undefined }]);
+  const { reasons } = await app.tasks.why(await add("last"));
+  expect(reasons[0].text).toContain("Limit bull-mail allows 10 tasks to start per 1m");
   await world.drive(app.limits.set("bull-mail", { starts: "12/1m" }));
   await world.clock.advance("10s");
-  expect(await listed()).toMatchObject([{ count: 12, used: 12, waiting: 3 }]);
+  expect(await listed()).toMatchObject([{ count: 12, used: 12, waiting: 4 }]);
 });
 
 test("bullmq: only an error that rules out further attempts is not retryable", async () => {
@@ -41,6 +43,21 @@ test("bullmq: only an error that rules out further attempts is not retryable", a
   // As in BullMQ, a manual retry gives one more attempt.
   await world.drive(queue.getJob("t").then((job) => job?.retry()));
   expect((await ends())[1]).toBe("error 3");
+});
+
+test("bullmq: a job that has used its attempts is grouped and found by its cause's code", async () => {
+  const { world, app, posts, add, work } = await openShop();
+  await work(async ({ name: code }) => {
+    const cause = Object.assign(new Error("connect"), { code });
+    throw new TypeError("fetch failed", { cause });
+  });
+  const codes = ["ECONNREFUSED", "ENOTFOUND"];
+  const ids = [await add("ECONNREFUSED"), await add("ENOTFOUND", { attempts: 2 })];
+  await world.clock.advance("2m");
+  for (const [at, error] of codes.entries()) {
+    expect(posts.join()).toContain(`--reason error --error ${error} `);
+    expect((await app.tasks.list({ error })).items).toMatchObject([{ id: ids[at] }]);
+  }
 });
 
 test("bullmq: a duplicate is no cause for a warning", async () => {
