@@ -1,8 +1,9 @@
 import type { TaskAnswer, TaskEdit } from "../../src/client/index.ts";
 import { messageOf } from "../acting.ts";
 import { actOrSay } from "../acting-in-forms.ts";
-import { COUNT, JSON_VALUE, TEXT } from "../parts/field-types.ts";
+import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
+import { COUNT } from "../parts/quantity-types.ts";
 import { mayRetry } from "../parts/retry-plan.tsx";
 
 type Task = TaskAnswer["task"];

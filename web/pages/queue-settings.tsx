@@ -1,7 +1,8 @@
 import type { QueueList } from "../../src/client/index.ts";
 import { actOrSay } from "../acting-in-forms.ts";
-import { COUNT, DURATION, SIZE, TEXT } from "../parts/field-types.ts";
+import { TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, fieldText, type Values } from "../parts/fields.tsx";
+import { COUNT, DURATION, SIZE } from "../parts/quantity-types.ts";
 import { may, past } from "../state.ts";
 
 type Queue = QueueList["rows"][number];

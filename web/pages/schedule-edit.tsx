@@ -4,8 +4,9 @@ import { CANVAS } from "../../src/base/values/canvas-names.ts";
 import type { ScheduleAnswer } from "../../src/client/index.ts";
 import { messageOf, notice } from "../acting.ts";
 import { Command } from "../parts/basics.tsx";
-import { COUNT, DURATION, type FieldType, JSON_VALUE, TEXT } from "../parts/field-types.ts";
+import { type FieldType, JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
+import { COUNT, DURATION } from "../parts/quantity-types.ts";
 import { client, may, past } from "../state.ts";
 
 type Schedule = ScheduleAnswer["schedule"];

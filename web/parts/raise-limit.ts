@@ -2,7 +2,8 @@ import type { TaskAnswer } from "../../src/client/index.ts";
 import { actOrSay } from "../acting-in-forms.ts";
 import { shortId } from "../ids.ts";
 import { confirmWith } from "./confirm.tsx";
-import { COUNT, type FieldType, RATE } from "./field-types.ts";
+import type { FieldType } from "./field-types.ts";
+import { COUNT, RATE } from "./quantity-types.ts";
 
 type Reason = TaskAnswer["why"]["reasons"][number];
 
