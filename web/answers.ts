@@ -99,7 +99,14 @@ export function useAnswer<Each extends Name>(
     show(NOTHING);
   }
   const { ids }: Pick<Shown<Answer>, "ids"> = Object(asked);
-  useView(name, asked, (answer, error) => show({ answer: answer as Answer, error, ids }));
+  useView(name, asked, (answer, error) =>
+    show((before) =>
+      // Each new connection reads the past again, which the store may have dropped since.
+      error?.code === "HISTORY_LOST" && before.answer
+        ? before
+        : { answer: answer as Answer, error, ids },
+    ),
+  );
   return lastSubject === subject ? shown : NOTHING;
 }
 

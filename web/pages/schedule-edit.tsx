@@ -91,7 +91,7 @@ function EditForm({ of: schedule, inputRedacted }: Subject) {
         <p class="faint">Parts of the input are hidden from you, so you cannot edit it here.</p>
       )}
       <FieldForm
-        key={chosen}
+        variant={chosen}
         id="schedule"
         fields={fields}
         yes="Save"

@@ -91,6 +91,8 @@ interface FormProps {
   readonly save: (values: Values, draft: Draft) => Promise<string | undefined>;
   /** The revision of what is being edited. */
   readonly revision?: number | undefined;
+  /** A choice of the user that brings other fields. What was typed into the remaining ones stays. */
+  readonly variant?: string | undefined;
   /** The prefix of the ids of its fields, where two forms have fields of the same name. */
   readonly id?: string;
   /** Whether submitting may do harm, so that its button must not invite a click. */
@@ -106,7 +108,9 @@ export function FieldForm(props: FormProps) {
   const { yes, save, id = "field", no, cancel, children } = props;
   /** What the form was given when the user began to type. */
   const begun = useSignal<FormProps | undefined>(undefined);
-  const { fields, revision } = begun.value ?? props;
+  const seen = begun.value ?? props;
+  const { revision } = seen;
+  const { fields } = seen.variant === props.variant ? seen : props;
   const typed = useSignal<Readonly<Record<string, string>>>({});
   const refusal = useSignal<string | undefined>(undefined);
   const isChecked = useSignal(false);

@@ -3,8 +3,12 @@ import axe from "axe-core";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
+import { createClient } from "../../../src/client/index.ts";
 import type { Redact } from "../../../src/dashboard/index.ts";
 import { defineSchedule, defineTask } from "../../../src/index.ts";
+import { readSchedule } from "../../../src/schedule/change-schedule.ts";
+import { createMemoryStorage } from "../../../src/store/memory/index.ts";
+import { currentRevision } from "../../../src/task/read/current-revision.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
 import { defineDeaf, defineSync } from "./outcomes.ts";
 import { choose, goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -207,6 +211,61 @@ test("a schedule is edited on its page, and shows its jitter and its pause", asy
   await goTo(page, "schedules");
   await page.getByText("up to 10m later").waitFor();
   expect(watched.faults).toEqual(["400", "409"].map((status) => expect.stringContaining(status)));
+});
+
+test("a schedule's form keeps the draft across kinds of timing, and all that it does not show", async () => {
+  await using served = await serveDashboard();
+  const { schedules, store } = served.app;
+  const stored = async () => (await readSchedule(store, "nightly"))?.record.definition;
+  const { dst, end } = await schedules.create("nightly", {
+    ...{ task: "scrub", input: 1, cron: "0 3 1 1 *", end: "2200-01-01T00:00Z", tags: ["a"] },
+    ...{ retry: { attempts: 4 }, timeout: "3m", retention: "2d", warnAfter: "9m" },
+    dst: { repeated: "both" },
+  });
+  const before = await stored();
+  await using watched = await openPage(browser, `${served.url}#/schedule/nightly`);
+  const { page } = watched;
+  const save = () => page.getByRole("button", { name: "Save" }).click();
+  await page.getByText("Edit", { exact: true }).click();
+  await page.getByLabel("Time zone").fill("Asia/Tokyo");
+  await save();
+  await page.getByText("0 3 1 1 * (Asia/Tokyo)").waitFor();
+  expect((await schedules.get("nightly"))?.dst).toEqual(dst);
+
+  await page.getByLabel("Input (JSON)").fill("2");
+  await page.getByLabel("Cron expression", { exact: true }).fill("0 4 1 1 *");
+  await page.getByRole("combobox", { name: "Runs", exact: true }).selectOption("every");
+  await page.getByLabel("Interval", { exact: true }).fill("2h");
+  await save();
+  await page.getByText("every 2h").waitFor();
+  expect(await schedules.get("nightly")).toMatchObject({ cron: undefined, end });
+  expect(await stored()).toEqual({ ...before, input: 2, rhythm: expect.anything() });
+});
+
+test("a view of the past stays when its history is lost", async () => {
+  const storage = createMemoryStorage();
+  await using served = await serveDashboard([], {}, { store: storage.open() });
+  const { app } = served;
+  await app.tasks.enqueue("pay", "card-4111", { id: "a" });
+  const at = await currentRevision(app.store);
+  await using watched = await openPage(browser, `${served.url}#/task/a?at=${at}`);
+  const { page } = watched;
+  await page.getByText("card-4111").waitFor();
+  await app.tasks.remove("a");
+  storage.compact(await currentRevision(app.store));
+  // An action empties the server's cache, and a restart stands for the routine end of a stream.
+  const client = createClient({ url: served.url });
+  await client.act({ action: "enqueue", name: "pay", queue: "default" });
+  await expect(client.get("task", { id: "a", at })).rejects.toMatchObject({ status: 410 });
+  const start = await served.stop();
+  await page.getByText("No response").waitFor();
+  await start();
+  await page.getByText("No response").waitFor({ state: "detached" });
+  await systemClock.sleep(500);
+  expect(await page.getByText("card-4111").count()).toBe(1);
+  await page.reload();
+  await page.getByRole("alert").waitFor();
+  expect(await page.getByText("card-4111").count()).toBe(0);
 });
 
 test("a schedule says where its code is, and its form keeps to the user's rights", async () => {
