@@ -19,6 +19,7 @@ import {
   shown,
 } from "../../base/values/options.ts";
 import type { Act, Acted } from "../../client/contract.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import { requireRight } from "../access.ts";
 import { operationNamed, type Requester, runOperation } from "../operate.ts";
 import { actOnTasks, responseFor, retryGroup, withoutEmptyFields } from "./tasks.ts";
@@ -101,6 +102,7 @@ export async function performAct(asker: Requester, act: Act): Promise<Acted> {
   const { runs: name, target } = ACTIONS[action];
   const operation = operationNamed(name);
   requireRight(requester.visitor, operation.right);
+  await requireReached(requester);
   if (action === "retryGroup") return retryGroup(requester, act);
   if (!target) return actOnTasks(requester, name, act as never);
   const fields = withoutEmptyFields(act);
@@ -118,6 +120,16 @@ export async function performAct(asker: Requester, act: Act): Promise<Acted> {
     if (wasNeedless) return responseFor([]);
     throw error;
   }
+}
+
+/** Refuses an `asOf` in the store's future, such as a time: it would leave out no task. */
+async function requireReached({ app, asOf }: Requester): Promise<void> {
+  if (asOf === undefined) return;
+  const revision = await currentRevision(app.checkedStore);
+  if (asOf <= revision) return;
+  throw new InvalidOptionsError(
+    `asOf must be the revision of an answer, at most ${revision}; got ${asOf}. Nothing was changed.`,
+  );
 }
 
 /** Translates the fields of an action into the input of its operation. */

@@ -89,6 +89,23 @@ test("a search stays on the way to a group's tasks, and to another tab", async (
   expect(await idsIn(served.app, "pending")).toEqual(["ann"]);
 });
 
+test("errors that differ only in their status are retried apart", async () => {
+  const call = defineTask({
+    name: "call",
+    run: (status: number) => {
+      throw Object.assign(new Error("Request failed"), { status });
+    },
+  });
+  await using served = await serveDashboard([call]);
+  await failAll(served.app, await call.delayMany([404, 503], (status) => ({ id: `s${status}` })));
+  await using watched = await openPage(browser, `${served.url}#/errors`);
+  const { page } = watched;
+  await button(page.locator("li", { hasText: "(status 503)" }), "Retry all").click();
+  await button(page.getByRole("dialog", { name: "Retry 1 failed task?" }), "Retry all").click();
+  await page.getByText("1 retried.").waitFor();
+  expect(await idsIn(served.app, "pending")).toEqual(["s503"]);
+});
+
 test("a group that will be retried leads to its own tasks", async () => {
   const mail = defineMail({ attempts: 2, delay: "1h" });
   await using served = await serveDashboard([mail]);

@@ -81,6 +81,14 @@ test("dashboard: asOf must be a revision", async () => {
   await expect(purge).rejects.toThrow("asOf must be");
 });
 
+test("dashboard: a time in asOf is refused, since it would leave out nothing", async () => {
+  await using served = await serveCalls();
+  await served.call.delay(DOWN, { id: "new" });
+  const purge = served.client.act({ action: "purge", queue: "default", asOf: Date.UTC(2020, 0) });
+  await expect(purge).rejects.toThrow("asOf must be the revision of an answer");
+  expect(await served.idsOf({ tab: "waiting" })).toEqual(["new"]);
+});
+
 test("dashboard: errors with different statuses are different groups", async () => {
   await using served = await serveCalls();
   await served.fail({
