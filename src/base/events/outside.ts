@@ -1,5 +1,5 @@
 import { AsyncResource } from "node:async_hooks";
-import { requireCurrentNode } from "../process/node-version.ts";
+import { requireCurrentNode } from "../node-version.ts";
 import { type Clock, isSystemClock, realAs } from "../time/clock.ts";
 
 // Every program that uses a store loads this file, which relies on how Node keeps async contexts.

@@ -1,4 +1,4 @@
-import { InvalidOptionsError } from "../errors.ts";
+import { InvalidOptionsError } from "./errors.ts";
 
 const NODE_MIN = 26;
 
