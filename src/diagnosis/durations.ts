@@ -10,6 +10,7 @@ import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
 import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
+import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { aboutGroup, withoutStep, withRemedy } from "../broker/why/reason.ts";
 import { SLOW_TASK_RULES } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
@@ -115,7 +116,9 @@ async function lateFinding(
   if (!reason || reason.code === "no-space") return undefined;
   const rule = SLOW_TASK_RULES[code];
   const isSilent = reason.code === "worker-silent";
-  const cancel = rule.cancels && !isSilent ? await cancelAdvice(store, task) : undefined;
+  const needsRestart = code === "running" && spec.ownWorker && !isSilent;
+  const cancels = rule.cancels && !isSilent && !needsRestart;
+  const cancel = cancels ? await cancelAdvice(store, task) : undefined;
   const isSeveral = lateTasks.length > 1;
   const bulkCancel = cancel && isSeveral ? await cancelOfAll(store, lateTasks) : undefined;
   const oldest = `${isSeveral ? "the oldest " : ""}for ${ageText(now - since)}`;
@@ -141,12 +144,15 @@ async function lateFinding(
     ],
     subject: { kind: "type", name: spec.name, count: lateTasks.length },
   };
-  const defaultRemedy = reason.remedy ? reason : (`etask tasks why ${id}` as const);
+  const defaultRemedy =
+    reason.remedy && !needsRestart ? reason : (`etask tasks why ${id}` as const);
   const advisedReason = withRemedy(reason, cancel?.remedy ?? defaultRemedy);
-  const step = isSilent ? undefined : rule.step?.(cancel?.cautions.at(-1), !spec.ownWorker);
-  const ownAdvice = cancel
-    ? advise(step, bulkCancel ?? advisedReason)
-    : adviceOfReason(advisedReason, step);
+  const stepOf = needsRestart ? OPERATING_STEPS.restartOwnWorker : rule.step;
+  const step = isSilent ? undefined : stepOf?.(cancel?.cautions.at(-1), !spec.ownWorker);
+  const ownAdvice =
+    cancel || needsRestart
+      ? advise(step, bulkCancel ?? advisedReason)
+      : adviceOfReason(advisedReason, step);
   const runningTasks = code === "running" ? lateTasks : [];
   const explains = runningTasks.map((each): Trait[] => [`stalled behind ${each.task.id}`]);
   // A wait for a signal or a snooze does not end when other tasks of its type move again.

@@ -22,6 +22,7 @@ import { readWorkers } from "../task/read/live-workers.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeLimit } from "../task/records/limit-record.ts";
 import { advise, type Finding, firstFindings, ok, warning } from "./finding.ts";
+import { ownWorkerAdvice } from "./worker-advice.ts";
 
 const NOTES_MAX = 10;
 
@@ -68,7 +69,9 @@ function refusalFinding(kind: "schedule" | "limit", name: string, details: strin
 function unknownTask({ name, record: { definition } }: StoredSchedule): Finding {
   const headline = `schedule ${name} starts the task ${definition.task}, which no live worker has`;
   const statement = { headline, subject: { kind: "schedule", name } } as const;
-  const advice = advise(OPERATING_STEPS.addScheduledTask(), `etask schedules get ${name}`);
+  const advice = definition.ownWorker
+    ? ownWorkerAdvice()
+    : advise(OPERATING_STEPS.addScheduledTask(), `etask schedules get ${name}`);
   const finding = warning("schedule-task-unknown", statement, advice);
   return { ...finding, key: `task of schedule ${name}` };
 }

@@ -92,9 +92,9 @@ export async function checkLostWorkers({ store, now }: CheckContext): Promise<Fi
       ? `worker ${last.name} was lost ${ago} ago with ${tasks}`
       : `${lost.length} workers were lost with ${tasks}, most recently ${last.name}, ${ago} ago`;
   const statement = { headline, subject: { kind: "worker", count: lost.length } } as const;
-  const command: ReadOnlyCommand = last.tasks[0]
-    ? `etask tasks why ${last.tasks[0]}`
-    : "etask workers lost";
+  // Of several tasks, any one may have nothing to do with the loss.
+  const [only] = count === 1 ? last.tasks : [];
+  const command: ReadOnlyCommand = only ? `etask tasks why ${only}` : "etask workers lost";
   const advice = advise(OPERATING_STEPS.checkLostWorker(), command);
   const since = (lost.at(-1) ?? last).at;
   return [{ ...warning("worker-lost", statement, advice), key: "lost", since }];

@@ -155,7 +155,8 @@ export function logText(
   faint: (text: string) => string = (text) => text,
 ): string {
   const { event: _name, stack, ...rest } = withoutRepeatedFields(message, facts);
-  const pairs = Object.entries(rest).map(([name, value]) => `${name}=${shownFact(value)}`);
+  const known = Object.entries(rest).filter(([, value]) => value !== undefined);
+  const pairs = known.map(([name, value]) => `${name}=${shownFact(value)}`);
   const frames = typeof stack === "string" ? stack.split("\n") : [];
   const first = [printable(message), faint(pairs.join(" "))].filter(Boolean).join("  ");
   return [first, ...frames.map((line) => faint(`    ${printable(line)}`))].join("\n");

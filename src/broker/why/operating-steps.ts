@@ -48,6 +48,15 @@ export const OPERATING_STEPS = {
     advisedStep("Raise the concurrency of the application's own worker, or start one more", {
       connector: FOR_WORKERS,
     }),
+  /** For tasks with `ownWorker`. A cancel fails such a job, and rarely stops its processor. */
+  restartOwnWorker: (): AdvisedStep =>
+    advisedStep(
+      "If they hang, fix the cause and restart their worker, or else set a longer warnAfter",
+      {
+        connector: ". To see which job it is, run:",
+        caution: "Jobs that a restart interrupts run again from their start",
+      },
+    ),
   deployFix: (): AdvisedStep =>
     advisedStep("Deploy a release without this error on the queues that this one serves", {
       connector: FOR_WORKERS,

@@ -63,6 +63,7 @@ export const WORKER_STEPS: OperatingCases<
   | "startOwnWorker"
   | "startBothWorkers"
   | "addOwnWorker"
+  | "restartOwnWorker"
   | "restartWorkers"
   | "killWorker"
   | "checkSilentWorker"
@@ -118,6 +119,13 @@ export const WORKER_STEPS: OperatingCases<
     },
   },
 
+  restartOwnWorker: {
+    "a processor hangs in the only slot": {
+      file: "test/features/bullmq/advice.test.ts",
+      title: "bullmq: a hung job runs again after a restart, and no advice cancels it",
+    },
+  },
+
   restartWorkers: {
     async "handlers that ignore their timeout hold the only slot"(stage, step) {
       const run = () => new Promise<void>(() => {});
@@ -165,7 +173,7 @@ export const WORKER_STEPS: OperatingCases<
       await kill();
       await stage.skip("3m");
       const { command } = await advised(stage, "worker-lost", step());
-      expect(command).toMatch(/^etask tasks why (plain|once)$/);
+      expect(command).toBe("etask workers lost");
       expect(await statesOf(app, ["plain"])).toEqual(["succeeded"]);
     },
   },

@@ -5,12 +5,14 @@ import { Queue } from "../../../src/bullmq/index.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { defineTask } from "../../../src/index.ts";
+import { noteEvents } from "../../support/events.ts";
 import { faultsOfParts } from "../../support/finding-parts.ts";
 import { openShop } from "./shop.ts";
 
 type Shop = Awaited<ReturnType<typeof openShop>>;
 
 const START = OPERATING_STEPS.startOwnWorker().hint;
+const RESTART = OPERATING_STEPS.restartOwnWorker().hint;
 const other = defineTask({ name: "other", queue: "plain", run: () => {} });
 
 /** All that posts, `doctor` and `why` say. */
@@ -111,12 +113,42 @@ test.each([undefined, "10m"] as const)(
     await clock.advance("3m");
     const id = await shop.add("report", { warnAfter });
     await clock.advance("4m");
-    const step = "Next: If they hang, cancel them, or else set a longer warnAfter";
+    const step = `Next: ${RESTART}`;
     expect(shop.posts.join().includes(step)).toBe(warnAfter === undefined);
     expect(shop.posts.length > 0).toBe(warnAfter === undefined);
     expect(await stateAfter(shop, id)).toBe("succeeded");
   },
 );
+
+test("bullmq: a hung job runs again after a restart, and no advice cancels it", async () => {
+  const shop = await openShop();
+  const { world } = shop;
+  const worker = await shop.work(() => new Promise(() => {}));
+  const ids = [await shop.add("resize"), await shop.add("behind")];
+  await world.clock.advance("15m");
+  expect(shop.posts.join()).toContain(`Next: ${RESTART}`);
+  expect(shop.posts.join()).toContain(`etask tasks why ${ids[0]}`);
+  for (const id of ids) expect(await allAdvice(shop, id)).not.toContain("cancel");
+  await world.drive(worker.close(true));
+  await shop.work(async () => {});
+  await world.clock.advance("1m");
+  for (const id of ids) expect(await stateAfter(shop, id)).toBe("succeeded");
+});
+
+test("bullmq: a Worker that starts before that of a scheduler does not warn", async () => {
+  const shop = await openShop();
+  const reports = new Queue("reports", { app: shop.app });
+  await shop.world.drive(reports.upsertJobScheduler("nightly", { pattern: "0 3 * * *" }));
+  using unknown = noteEvents("etask:schedule:task-unknown");
+  await shop.work(async () => {});
+  await shop.world.clock.advance("5s");
+  expect(unknown.seen).toEqual([]);
+  // If the other Worker never comes, the finding asks for it.
+  const advice = await allAdvice(shop, await shop.add("receipt"));
+  expect(advice).toMatch(new RegExp(`schedule-task-unknown.*${START}`));
+  expect(advice).not.toMatch(/worker's app|schedules remove/);
+  await reports.close();
+});
 
 test("bullmq: a job's timeout has no effect, and an invalid warnAfter adds no job", async () => {
   const shop = await openShop();
