@@ -93,14 +93,10 @@ function renameInField(
   path: string,
   rules: RequestRules,
 ): unknown {
-  const { repeated } = field;
-  const entry = field.resolvedType;
-  // A descriptor represents a map as a list of entries, which are messages with a key and a value.
-  const map = entry instanceof protobuf.Type && entry.options?.map_entry === true;
-  const resolvedType = map ? (entry.fields.value?.resolvedType ?? null) : entry;
+  const { repeated, map, resolvedType } = field;
   const within = (member: unknown, at: string) =>
     resolvedType instanceof protobuf.Type ? rename(resolvedType, member, `${at}.`, rules) : member;
-  if (repeated && !map && Array.isArray(value)) {
+  if (repeated && Array.isArray(value)) {
     return value.map((member, index) => within(member, `${path}[${index}]`));
   }
   if (!map) return within(value, path);
