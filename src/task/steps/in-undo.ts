@@ -5,14 +5,20 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { processWide } from "../../base/process/process-wide.ts";
 
-const UNDO = processWide("in-undo", () => new AsyncLocalStorage<true>());
+const UNDO = processWide("in-undo", () => new AsyncLocalStorage<{ isRunning: boolean }>());
 
 /** Calls an undo in an async context that {@link isInUndo} detects. */
 export async function runAsUndo(undo: () => unknown): Promise<unknown> {
-  return await UNDO.run(true, undo);
+  // The context outlives the undo in whatever that has opened, such as a shared connection.
+  const context = { isRunning: true };
+  try {
+    return await UNDO.run(context, undo);
+  } finally {
+    context.isRunning = false;
+  }
 }
 
 /** Whether the running code belongs to an undo. */
 export function isInUndo(): boolean {
-  return UNDO.getStore() === true;
+  return UNDO.getStore()?.isRunning === true;
 }

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
 import { defineSchedule, defineTask, type EraseReport } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
@@ -95,6 +96,22 @@ test("erase: spares a failed undo and what an undo enqueued, until they are done
   expect(await erase()).toEqual({ refund: "enqueued-by-undo" });
   await world.drive(ingest.handle("refund").result());
   expect(await erase()).toEqual({});
+});
+
+test("erase: removes what a connection enqueues later, although an undo has opened it", async () => {
+  await using world = createWorld();
+  let inConnection: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
+  const ingest = defineIngest();
+  const order = defineOrder(() => {
+    inConnection = AsyncLocalStorage.snapshot();
+  });
+  const app = await world.app([ingest, order]);
+  await app.createWorker().start();
+  await order.delay();
+  await world.clock.advance("1s");
+  await world.drive(app.erase({ tag }));
+  await inConnection?.(() => ingest.delay(JOB, { in: "20s" }));
+  expect(await world.drive(app.erase({ tag }))).toMatchObject({ complete: true, removed: 1 });
 });
 
 test("erase: spares the workflow that calls it, but not the task running beside it", async () => {
