@@ -45,16 +45,20 @@ export const OPERATING_STEPS = {
       ...(known.length > 0 && { caution: releaseCaution(known) }),
     }),
   addOwnWorker: (): AdvisedStep =>
-    advisedStep("Raise the concurrency of the application's own worker, or start one more", {
-      connector: FOR_WORKERS,
-    }),
+    advisedStep(
+      "Unless its running jobs hang, raise the concurrency of the application's own worker, or " +
+        "start one more",
+      { connector: ". To see those jobs, run:" },
+    ),
   /** For tasks with `ownWorker`. A cancel fails such a job, and rarely stops its processor. */
   restartOwnWorker: (): AdvisedStep =>
     advisedStep(
       "If they hang, fix the cause and restart their worker, or else set a longer warnAfter",
       {
         connector: ". To see which job it is, run:",
-        caution: "Jobs that a restart interrupts run again from their start",
+        caution:
+          "A hung job keeps close() waiting, so end the old process with SIGKILL if it does not " +
+          "exit. Jobs that this interrupts run again from their start",
       },
     ),
   deployFix: (): AdvisedStep =>

@@ -163,9 +163,9 @@ async function busyReason(
   const runs = (id: string) => ofQueue.filter(({ worker }) => worker === id).length;
   const free = withFreeSlot(workers, running);
   if (free.some(({ id }) => runs(id) < limit)) return undefined;
+  const list = `etask tasks list --queue ${queue} --state running` as const;
   if (free.length > 0) {
     const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${aheadText(ahead)}`;
-    const list = `etask tasks list --queue ${queue} --state running` as const;
     return withStateOfHolders(store, because("queue-limit", text, list), ofQueue, now, readsLeases);
   }
   const slots = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
@@ -174,7 +174,7 @@ async function busyReason(
   const text = `All slots are busy: ${counted(slots, "slot")} on ${whose}${hanging}${aheadText(ahead)}`;
   const remedy = template(`etask worker --app FILE --queue ${queue}`, "etask workers list");
   const busy = spec.ownWorker
-    ? withStep(because("places-taken", text, "etask workers list"), OPERATING_STEPS.addOwnWorker())
+    ? withStep(because("places-taken", text, list), OPERATING_STEPS.addOwnWorker())
     : because("places-taken", text, remedy);
   const reason = hanging ? withStep(busy, TASK_STEPS.restartHungWorker()) : busy;
   return withStateOfHolders(store, reason, onWorkers, now, readsLeases);
