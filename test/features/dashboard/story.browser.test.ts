@@ -73,7 +73,9 @@ test("story: the graph, the timeline and the panel mark pauses and undos", async
     await page.locator(".step .took").nth(1).click();
     const mark = id === "sleeping" ? [] : [states[1]];
     await expect.poll(texts(".step-details .state"), { message: id }).toEqual(mark);
-    expect((await texts(".heading .actions > :enabled")())[0], id).toBe(button);
+    // A paused workflow is tried again now and then, and has no such button while it runs.
+    const first = async () => (await texts(".heading .actions > :enabled")())[0];
+    await expect.poll(first, { message: id }).toBe(button);
     expect(await page.locator("main").innerText(), id).not.toMatch(/ --[a-z]|\d %|snoozed/);
     expect(await page.evaluate(JUDGE), id).toEqual({ violations: [], tooWide: 0 });
   }

@@ -34,7 +34,7 @@ import { JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const streams = ["answer"];
 const codec = encrypt({ keys: [btoa(SECRET)] });
-const poll = <T>(read: () => T) => expect.poll(read);
+const poll = <T>(read: () => T) => expect.poll(() => read());
 
 /** The values of chunks, and "reset". */
 async function read(events: AsyncIterable<StreamEvent<unknown>>, seen: unknown[] = []) {

@@ -33,7 +33,7 @@ interface QueuedRecord {
   /** Further writes that must commit together with the record. */
   readonly also: readonly Write[];
   /** Settles when the record is stored. Absent if nobody waits for that. */
-  readonly done?: PromiseWithResolvers<StoredStep>;
+  readonly done?: { resolve(step: StoredStep): void; reject(reason: unknown): void };
 }
 
 /** The journal's copy of the stored records. */
