@@ -57,8 +57,8 @@ export const OPERATING_STEPS = {
       {
         connector: ". To see which job it is, run:",
         caution:
-          "A hung job keeps close() waiting, so end the old process with SIGKILL if it does not " +
-          "exit. Jobs that this interrupts run again from their start",
+          "A hung job keeps close() waiting, so the old process may need SIGKILL, and the jobs " +
+          "that this interrupts run again from their start",
       },
     ),
   deployFix: (): AdvisedStep =>

@@ -107,7 +107,7 @@ test("erase: removes what a connection enqueues later, although an undo has open
   });
   const app = await world.app([ingest, order]);
   await app.createWorker().start();
-  await order.delay();
+  await order.delay(undefined);
   await world.clock.advance("1s");
   await world.drive(app.erase({ tag }));
   await inConnection?.(() => ingest.delay(JOB, { in: "20s" }));
