@@ -25,7 +25,8 @@ export async function findWindowsNode() {
   }
   const node = join(NODE_FOLDER, "node.exe");
   try {
-    if (!existsSync(node)) await fromConda(["nodejs=26"], NODE_FOLDER, "win-64");
+    // Node 26 cannot reserve its memory under the Wine 8 of Debian 12.
+    if (!existsSync(node)) await fromConda(["nodejs=22"], NODE_FOLDER, "win-64");
     return node;
   } catch (error) {
     const how = `install micromamba, or put node.exe into ${NODE_FOLDER}`;

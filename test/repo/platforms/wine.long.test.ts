@@ -1,7 +1,7 @@
 /** Runs the built package on Node for Windows. Wine cannot run the embedded store, nor esbuild. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { open, readFile } from "node:fs/promises";
+import { open, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { findWindowsNode } from "../../../scripts/wine.mjs";
@@ -18,9 +18,13 @@ test("Windows: isolation, --watch and command tasks behave as documented, under 
   const node = await findWindowsNode();
   await using etcd = await startEtcd();
   await using folder = await openFolder();
+  // Wine starts only an older Node, which etask would refuse.
+  const preload = join(folder.path, "version.cjs");
+  await writeFile(preload, 'Object.defineProperty(process.versions, "node", { value: "26.0.0" });');
   const env = {
     ...process.env,
     ETASK_STORE: etcd.url,
+    NODE_OPTIONS: `--require Z:${preload}`,
     WINEPREFIX: join(folder.path, "wine"),
     WINEDEBUG: "-all",
     // Otherwise Wine offers to download .NET and a browser, and adds entries to the user's menus.
