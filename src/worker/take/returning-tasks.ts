@@ -7,7 +7,7 @@ import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { readyOrder } from "../../task/keys/ready-keys.ts";
 import type { EntryVersion } from "./picked-entries.ts";
 
-/** The longest wait for the watch. One that starts over meanwhile never shows the task. */
+/** The longest wait for the watch. One that starts over meanwhile may not show the task. */
 export const SHOWN_MS_MAX = 1_000;
 
 interface Returning {
@@ -45,7 +45,7 @@ export class ReturningTasks {
     this.#tasks.delete(order);
   }
 
-  /** Notes that a watch has shown a waiting task. */
+  /** Notes that a watch or a read has shown a waiting task. */
   note({ key, modRevision }: EntryVersion): void {
     if (this.#tasks.size === 0) return;
     const task = this.#tasks.get(readyOrder(key));
