@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import * as agents from "../../../src/ai/index.ts";
 import * as bullmq from "../../../src/bullmq/index.ts";
 import * as canvas from "../../../src/canvas/index.ts";
@@ -330,7 +330,7 @@ test("every public method has a row, and every row a public method", () => {
   expect(plain.filter((name) => methods.get(name)?.includes("options"))).toEqual([]);
 });
 
-test("etask/bullmq refuses an unknown option wherever it takes options", async () => {
+test("etask/bullmq warns of an unknown option that BullMQ ignores, and refuses any other", async () => {
   await using app = await etask.createApp({ store: "memory:", logger: false });
   const queue = new bullmq.Queue("a", { app });
   const added = await queue.add("a", 1);
@@ -338,19 +338,12 @@ test("etask/bullmq refuses an unknown option wherever it takes options", async (
   const every = { every: 1_000 };
   const work = (options: object) => new bullmq.Worker("a", async () => {}, { app, ...options });
   const calls = [
-    () => new bullmq.Queue("a", bad),
-    () => new bullmq.Queue("a", { defaultJobOptions: bad }),
-    () => new bullmq.QueueEvents("a", bad),
-    () => work(bad),
     ...["limiter", "settings", "removeOnFail"].map((name) => () => work({ [name]: bad })),
-    () => queue.add("a", 1, bad),
     ...["backoff", "deduplication", "removeOnComplete"].map(
       (name) => () => queue.add("a", 1, { [name]: bad }),
     ),
-    () => queue.addBulk([{ name: "a", data: 1, opts: bad }]),
     () => queue.upsertJobScheduler("a", { ...every, ...bad }),
     () => queue.upsertJobScheduler("a", every, bad),
-    () => queue.upsertJobScheduler("a", every, { opts: bad }),
     () => queue.obliterate(bad),
     () => queue.promoteJobs(bad),
     () => queue.remove("a", bad),
@@ -360,4 +353,19 @@ test("etask/bullmq refuses an unknown option wherever it takes options", async (
     () => added.retry("failed", bad),
   ];
   for (const call of calls) await expect(async () => call()).rejects.toThrow("unheardOf");
+
+  using warnings = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  const ignoring: ((options: object) => unknown)[] = [
+    (options) => new bullmq.Queue("a", { app, ...options }).close(),
+    (options) => new bullmq.Queue("a", { app, defaultJobOptions: options }).close(),
+    (options) => new bullmq.QueueEvents("a", { app, ...options }).close(),
+    (options) => work(options).close(),
+    (options) => queue.add("a", 1, options),
+    (options) => queue.addBulk([{ name: "a", data: 1, opts: options }]),
+    (options) => queue.upsertJobScheduler("a", every, { opts: options }),
+  ];
+  for (const [index, call] of ignoring.entries()) {
+    await call({ [`unheardOf${index}`]: 1 });
+    expect(warnings.mock.lastCall?.[0]).toContain(`unheardOf${index}`);
+  }
 });
