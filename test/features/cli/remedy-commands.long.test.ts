@@ -148,7 +148,7 @@ test("commands: that of 15 failures retries those, later ones, and no others", a
   expect(items.map(({ id }) => id).sort()).toEqual(ids.toSorted());
 });
 
-test("commands: that of expired tasks retries all of them", async () => {
+test("commands: that of expired tasks lists all of them", async () => {
   await using sandbox = await makeSandbox();
   const late = defineTask({ name: "late", run: () => {} });
   const command = await sandbox.within(async ({ store }) => {
@@ -159,7 +159,8 @@ test("commands: that of expired tasks retries all of them", async () => {
       await (await late.delay(undefined, { id, expiresIn: "1s" })).settle();
     return (await diagnose(store, systemClock)).find(({ code }) => code === "expired")?.command;
   });
-  expect(await withinAt(sandbox.store, ...split(command))).toMatchObject({ stdout: "a\nb" });
+  const { stdout } = await withinAt(sandbox.store, ...split(command));
+  expect(stdout.match(/^\w+(?= +late +default +expired)/gm)).toEqual(["a", "b"]);
 });
 
 test("commands: unknown outcomes are listed, never retried together", async () => {

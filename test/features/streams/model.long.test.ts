@@ -182,7 +182,7 @@ test.each(SEEDS)(
       await world.drive(reading);
       if (reader.ended === "succeeded") break;
       expect(retries).toBeLessThan(4);
-      await world.drive(handle.retry());
+      await world.drive(handle.retry({ force: true }));
     }
     worker.store.trouble = undefined;
     const output = (await world.drive(handle.result())) as Output;

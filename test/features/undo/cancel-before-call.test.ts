@@ -19,7 +19,9 @@ test("undo: that of a loser runs once if a cancel comes while its start is recor
     }
   }
   let undone = 0;
-  const undo = () => void (undone += 1);
+  const undo = () => {
+    undone += 1;
+  };
   const order = defineTask({
     name: "order",
     run: (_: null, ctx) =>

@@ -55,7 +55,8 @@ afterAll(() => rm(site, { recursive: true, force: true }));
 test("site: it has every module, and no link that leads nowhere", async () => {
   const { exports } = JSON.parse(textOf("package.json"));
   const modules = (await readdir(join(site, "modules"))).filter(
-    (name) => name.startsWith("etask") && !name.includes("mentioned"),
+    // Namespaces, such as a default export, have a dot in their names.
+    (name) => /^etask[^.]*\.html$/.test(name),
   );
   expect(modules).toHaveLength(Object.keys(exports).length - 1);
   expect(await deadLinks(site)).toEqual([]);
