@@ -6,7 +6,7 @@
  * calls the reader to convert the typed texts into the operation's input object.
  */
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { Field, FieldType } from "../app/operations/fields.ts";
+import type { Field, FieldType } from "../app/operations/field.ts";
 import type { OperationInput } from "../app/operations/operation.ts";
 import { collectOption, durationArgument, readInput, wholeNumber } from "./arguments.ts";
 import type { Cli } from "./cli.ts";

@@ -5,14 +5,8 @@
  * parsed flags into the options of `delay`.
  */
 import { type Command, Option } from "commander";
-import {
-  DELAY_FIELDS,
-  FLAGGED_OPTIONS,
-  field,
-  onlyFields,
-  textField,
-  withoutDefaults,
-} from "../app/operations/fields.ts";
+import { field, onlyFields, textField } from "../app/operations/field.ts";
+import { DELAY_FIELDS, FLAGGED_OPTIONS, withoutDefaults } from "../app/operations/fields.ts";
 import { collectOption, headersOf } from "./arguments.ts";
 import { addFlags, type FlagFields, type FlagReader } from "./flags.ts";
 

@@ -3,8 +3,9 @@
  * such as `tasks.retry`, becomes one POST route with its input fields, response and required
  * rights.
  */
-import type { Field, FieldType, InputFields } from "../app/operations/fields.ts";
-import { fieldsOf, type Operation, takesLimits } from "../app/operations/operation.ts";
+import type { Field, FieldType, InputFields } from "../app/operations/field.ts";
+import { takesLimits } from "../app/operations/fields.ts";
+import { fieldsOf, type Operation } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
 import { RIGHTS, type Right } from "../base/security/rights.ts";
 import { VERSION } from "../base/version.ts";

@@ -5,14 +5,14 @@
  */
 
 import type { App } from "../app/app.ts";
-import type { InputFields } from "../app/operations/fields.ts";
+import type { InputFields } from "../app/operations/field.ts";
+import { takesLimits } from "../app/operations/fields.ts";
 import { newLimitOf } from "../app/operations/new-limits.ts";
 import {
   fieldsOf,
   knownInput,
   type Operation,
   type OperationInput,
-  takesLimits,
   withAuthor,
 } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";

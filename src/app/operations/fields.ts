@@ -1,81 +1,20 @@
-/**
- * Describes the inputs of operations. An operation, such as `tasks.cancel`, is an entry in
- * `table.ts` that is offered as a method, a command and an HTTP route. Each of its arguments and
- * options is a `Field`, from which the command's flags, its help and the OpenAPI schema are
- * generated. This file has the type, and the groups of fields that several operations share.
- */
+/** The groups of fields that several operations share. */
 
-import type { Right } from "../../base/security/rights.ts";
 import { SCOPE_FIELDS } from "../../base/values/scope-fields.ts";
 import { type OptionFor, optionsFor, optionsWhere } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/entry-records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
-
-/**
- * What a field takes. `time` is an instant, `age` an instant or how long ago it was, and `moment`
- * an age or a revision. `texts` is always an array, and a repeatable flag.
- */
-export type FieldType =
-  "text" | "texts" | "integer" | "boolean" | "duration" | "time" | "age" | "moment" | "json";
-
-/** A field of an operation's input. It yields a flag of the command and a schema in OpenAPI. */
-export interface Field {
-  readonly type: FieldType;
-  readonly help: string;
-  /** What the command's help calls its value. */
-  readonly label?: string;
-  /** For a boolean that is true by default: the help of its flag, which is `--no-…`. */
-  readonly negation?: string;
-  /** The allowed values. */
-  readonly choices?: readonly string[];
-  /** Whether the field takes a list of values as well as a single one. */
-  readonly list?: boolean;
-  /** The maximum length of that list in one HTTP request. */
-  readonly itemsMax?: number;
-  /** Set if `null` is a value of the field. Otherwise `null` counts as not given. */
-  readonly nullable?: true;
-  /**
-   * Set if the field says whose tasks are meant, as a tag does. An empty or repeated value is then
-   * refused, because dropping it would select the tasks of others too.
-   */
-  readonly scope?: true;
-  /** Set if a `scope` field takes the empty text, which selects everybody's tasks on purpose. */
-  readonly mayBeEmpty?: true;
-  /** If the value is an object: its fields. */
-  readonly fields?: InputFields;
-  /** A permission that a caller needs to give this field, besides that of the operation. */
-  readonly right?: Right;
-}
-
-/** Fields by their names. */
-export type InputFields = Readonly<Record<string, Field>>;
-
-/** A field that takes something other than text. */
-export function field(type: FieldType, help: string, more: Partial<Field> = {}): Field {
-  return { type, help, ...more };
-}
-
-/** A field that takes text. */
-export function textField(label: string, help: string, more: Partial<Field> = {}): Field {
-  return field("text", help, { label, ...more });
-}
-
-/** Copies the fields, and adds the properties of `more` to each. */
-export function eachWith(fields: InputFields, more: Partial<Field>): InputFields {
-  return Object.fromEntries(
-    Object.entries(fields).map(([name, one]) => [name, { ...one, ...more }]),
-  );
-}
-
-/** The fields with these names. */
-export function onlyFields(fields: InputFields, names: readonly string[]): InputFields {
-  return Object.fromEntries(Object.entries(fields).filter(([name]) => names.includes(name)));
-}
-
-/** A field that takes a user's data, such as an input or a result: any JSON, including `null`. */
-export function payloadField(help: string): Field {
-  return field("json", help, { nullable: true });
-}
+import {
+  eachWith,
+  type Field,
+  field,
+  type InputFields,
+  onlyFields,
+  payloadField,
+  textField,
+} from "./field.ts";
+import { WATCH_FILTER } from "./method-operations.ts";
+import type { Operation } from "./operation.ts";
 
 /** For reads that can show the past. */
 export const PAST: InputFields = {
@@ -105,13 +44,6 @@ export const BULK: InputFields = {
   dryRun: field("boolean", "list the matching tasks without changing them"),
   limit: field("integer", "maximum number of tasks (default: all, and over HTTP 1000)"),
   cursor: textField("cursor", "continue from the cursor of an earlier run"),
-};
-
-/** Selects the tasks whose changes are watched. */
-export const WATCH_FILTER: InputFields = {
-  prefix: textField("prefix", "only ids with this prefix"),
-  tag: textField("tag", "only top-level tasks with this tag", { scope: true }),
-  roots: field("boolean", "only top-level tasks, without the steps of workflows"),
 };
 
 /**
@@ -216,6 +148,11 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"remote">, Field>> = {
   limit: field("json", "replaces the limits of the definition; false means none"),
   allowPlain: field("boolean", "store the input in plain text, although the workers encrypt"),
 };
+
+/** Whether an operation creates tasks with limits that its caller chooses. */
+export function takesLimits({ options }: Operation): boolean {
+  return options?.limit === DELAY_FIELDS.limit;
+}
 
 /** The options of a task that is enqueued once, or by a schedule. */
 export function taskFields(call: "remote" | "schedule"): InputFields {

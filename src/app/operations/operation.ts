@@ -19,7 +19,7 @@ import type { Agents } from "../agents.ts";
 import type { EraseOptions, EraseReport } from "../erase/report.ts";
 import type { Findings } from "../findings.ts";
 import type { Tasks, TasksDeps, Workers } from "../tasks-and-workers.ts";
-import { DELAY_FIELDS, type InputFields } from "./fields.ts";
+import type { InputFields } from "./field.ts";
 
 /** The members of an app that operations use. */
 export interface OperatedApp extends TasksDeps {
@@ -80,14 +80,14 @@ export interface Operation<Args extends string = string, Result = unknown> {
   readonly redact?: false | ((result: never, redact: (task: TaskView) => TaskView) => unknown);
 }
 
+/** Returns the entry unchanged. It lets the compiler infer the input of `run` from `args`. */
+export function operation<Args extends string = never>(entry: Operation<Args>): Operation {
+  return entry;
+}
+
 /** Whether an operation changes nothing. */
 export function onlyReads({ right }: Operation): boolean {
   return right === "read" || right === "payloads";
-}
-
-/** Whether an operation creates tasks with limits that its caller chooses. */
-export function takesLimits({ options }: Operation): boolean {
-  return options?.limit === DELAY_FIELDS.limit;
 }
 
 /** All fields of an operation's input. */

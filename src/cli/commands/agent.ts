@@ -3,7 +3,7 @@
  * declares and parses the flags; `run-agent.ts` runs the agent.
  */
 import { type Command, Option } from "commander";
-import { field, textField } from "../../app/operations/fields.ts";
+import { field, textField } from "../../app/operations/field.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { expandHome } from "../../base/process/home-path.ts";
 import { shown } from "../../base/values/options.ts";

@@ -1,6 +1,6 @@
 /** Defines `etask beat`, which runs a Beat without a worker until a stop signal arrives. */
 import { type Command, Option } from "commander";
-import { field } from "../../app/operations/fields.ts";
+import { field } from "../../app/operations/field.ts";
 import { aborted } from "../../base/async/aborted.ts";
 import type { ApplyFlags } from "../app-module.ts";
 import { durationArgument } from "../arguments.ts";

@@ -3,7 +3,8 @@
  * each input of `--each`, and prints the ids. With `--wait`, it then prints the results.
  */
 import { type Command, Option } from "commander";
-import { FLAGGED_OPTIONS, onlyFields } from "../../app/operations/fields.ts";
+import { onlyFields } from "../../app/operations/field.ts";
+import { FLAGGED_OPTIONS } from "../../app/operations/fields.ts";
 import { WAIT_MS_MAX } from "../../base/async/wait-limit.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";

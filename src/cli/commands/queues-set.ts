@@ -3,7 +3,7 @@
  * flat. So the generated flags are turned off (`false` under `flags`), and replaced by one flag for
  * each member, such as `--retry-attempts`. `settingsOf` assembles the settings from them.
  */
-import { field, textField } from "../../app/operations/fields.ts";
+import { field, textField } from "../../app/operations/field.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { typedSize } from "../../base/values/byte-size.ts";

@@ -6,7 +6,7 @@
  * reached, all tasks are searched, or the user presses Ctrl-C.
  */
 
-import { textField } from "../../app/operations/fields.ts";
+import { textField } from "../../app/operations/field.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { shortened } from "../../base/text/printable.ts";
 import { shellOption } from "../../base/text/shell-word.ts";

@@ -5,7 +5,8 @@
  */
 import type { Command } from "commander";
 import { DRY } from "../../app/app-options.ts";
-import { field, TASK_FILTER, textField } from "../../app/operations/fields.ts";
+import { field, textField } from "../../app/operations/field.ts";
+import { TASK_FILTER } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { counted } from "../../base/text/counted.ts";

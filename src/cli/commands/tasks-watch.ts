@@ -4,7 +4,7 @@
  */
 
 import type { Command } from "commander";
-import { WATCH_FILTER } from "../../app/operations/fields.ts";
+import { WATCH_FILTER } from "../../app/operations/method-operations.ts";
 import { knownInput, type OperationInput } from "../../app/operations/operation.ts";
 import type { TaskChange } from "../../index.ts";
 import { redactStoreUrl } from "../../store/store-url.ts";

@@ -4,7 +4,9 @@ import ts from "@typescript/typescript6";
 import { ROOT, textOf } from "../../repo/tidy/files.ts";
 import { nodesIn } from "../../repo/tidy/sources.ts";
 
-const TABLE = join(ROOT, "src/app/operations/table.ts");
+const TABLES = ["table", "method-operations"].map((name) =>
+  join(ROOT, `src/app/operations/${name}.ts`),
+);
 const LINE_LENGTH_MAX = 100;
 const ANYTHING = ts.TypeFlags.Unknown | ts.TypeFlags.Any;
 const ABSENT = ts.TypeFlags.Undefined;
@@ -13,11 +15,13 @@ const ABSENT = ts.TypeFlags.Undefined;
 export function answersModule(): string {
   const { compilerOptions } = JSON.parse(textOf("tsconfig.json"));
   const { options } = ts.convertCompilerOptionsFromJson(compilerOptions, ROOT);
-  const program = ts.createProgram([TABLE], options);
+  const program = ts.createProgram(TABLES, options);
   const checker = program.getTypeChecker();
   const schemas = new Schemas(checker);
   const answers: Record<string, object> = {};
-  for (const node of nodesIn(program.getSourceFile(TABLE) as ts.SourceFile)) {
+  for (const node of TABLES.flatMap((path) =>
+    nodesIn(program.getSourceFile(path) as ts.SourceFile),
+  )) {
     if (!ts.isPropertyAssignment(node) || node.name.getText() !== "run") continue;
     const entry = ts.findAncestor(node.parent, ts.isPropertyAssignment);
     const [run] = checker.getTypeAtLocation(node.initializer).getCallSignatures();

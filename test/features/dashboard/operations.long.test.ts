@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { createApp } from "../../../src/app/app.ts";
-import { textField } from "../../../src/app/operations/fields.ts";
+import { textField } from "../../../src/app/operations/field.ts";
 import type { Operation } from "../../../src/app/operations/operation.ts";
 import { OPERATIONS } from "../../../src/app/operations/table.ts";
 import { createClient, RIGHTS, type Right } from "../../../src/client/index.ts";

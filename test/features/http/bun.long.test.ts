@@ -1,10 +1,11 @@
 /** HTTP tasks, alerts and request bodies on Bun, which has an undici of its own. */
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { findNode } from "../../../scripts/node.mjs";
 import { ROOT, runIn } from "../../repo/package/installed.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { openFolder } from "../../support/program.ts";
 import { HttpServer, json } from "./http-server.ts";
 
 const FILES = [
@@ -53,13 +54,14 @@ test("on Bun, the guard refuses a private host, and Bun's own undici sends nothi
 });
 
 test("the tests of HTTP tasks and alerts pass on Bun", { timeout: 3 * HANG_MS }, async () => {
-  const options = ["--maxWorkers=1", "--reporter=json"];
+  await using folder = await openFolder();
+  const output = join(folder.path, "report.json");
+  const options = ["--maxWorkers=1", "--reporter=json", `--outputFile=${output}`];
   const args = ["node_modules/vitest/vitest.mjs", "run", ...options, ...FILES];
   const { code, stdout, stderr } = await runIn(ROOT, bun, args, 600_000);
-  const report = /^\{"numTotalTestSuites".*/m.exec(stdout)?.[0];
-  expect(report, stdout + stderr).toBeDefined();
+  expect(existsSync(output), stdout + stderr).toBe(true);
   const files: { name: string; status: string; assertionResults: { status: string }[] }[] =
-    JSON.parse(report ?? "").testResults;
+    JSON.parse(readFileSync(output, "utf8")).testResults;
   const tests = files.flatMap((file) => file.assertionResults);
   expect(tests.filter(({ status }) => status === "failed")).toEqual([]);
   expect(files.filter(({ status }) => status !== "passed")).toEqual([]);
