@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { createApp } from "../../../src/app/app.ts";
 import { textField } from "../../../src/app/operations/field.ts";
+import { METHOD_OPERATIONS } from "../../../src/app/operations/method-operations.ts";
 import type { Operation } from "../../../src/app/operations/operation.ts";
 import { OPERATIONS } from "../../../src/app/operations/table.ts";
 import { createClient, RIGHTS, type Right } from "../../../src/client/index.ts";
@@ -321,9 +322,18 @@ test("operations: a new entry is a method, a command, a route and a part of the 
       text: `${(await queues.get(queue as never)).waiting} ${unitName}`,
     }),
   };
-  onTestFinished(() => void delete table["queues.count"]);
+  const methods = METHOD_OPERATIONS as Record<string, Operation>;
+  methods["queues.count"] = table["queues.count"];
+  onTestFinished(() => {
+    for (const each of [table, methods]) delete each["queues.count"];
+  });
   const none = { text: "0 mails" };
   await using app = await createApp({ store: "memory:" });
+  const lacksMethod = (name: string) => {
+    const [noun = "", verb = ""] = name.split(".");
+    return typeof Object(app)[noun][verb] !== "function";
+  };
+  expect(Object.keys(table).filter(lacksMethod)).toEqual([]);
   expect(await Object(app.queues).count("mail", { unitName: "mails" })).toEqual(none);
   await using sandbox = await makeSandbox();
   const { stdout } = await sandbox.etask("queues", "count", "mail", "--unit-name", "mails");
