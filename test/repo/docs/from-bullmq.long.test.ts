@@ -10,8 +10,9 @@ const { project, run } = projectForFile("bullmq");
 test("from BullMQ: the programs print what they promise, and the command shows it", async () => {
   const env = { ETASK_STORE: "embedded:.etask" };
   expect(blockWith("export ETASK_STORE")).toContain(env.ETASK_STORE);
-  expect(project().programs).toHaveLength(2);
-  for (const { path, text } of project().programs) {
+  const printing = project().programs.filter(({ text }) => text.includes("console.log"));
+  expect(printing).toHaveLength(2);
+  for (const { path, text } of printing) {
     const [, promised] = /console\.log.* \/\/ (.+)/.exec(text) ?? [];
     expect((await run(["tsx", path], env)).split("\n")).toContain(promised);
   }

@@ -29,7 +29,7 @@ while read -r name value _; do
 done 2>/dev/null <"$place/proc/\$4/status"
 PS
 chmod +x "$place"/bin/*
-for tool in awk bash echo false git grep kill node perl printf pwd sh test true; do
+for tool in awk bash echo false git grep kill node perl printf pwd sh test true yes; do
   ln -s "$(type -P $tool)" "$place/bin/$tool"
 done
 
