@@ -1,5 +1,6 @@
 /** Steps that the handler requests without waiting for them. */
 import { expect, test } from "vitest";
+import { nextTurn } from "../../../src/base/time/clock.ts";
 import { again, snooze } from "../../../src/index.ts";
 import { noteEvents } from "../../support/events.ts";
 import { type Code, deployed, inOrder } from "./deployed.ts";
@@ -27,11 +28,14 @@ test("unawaited: a step that has failed still fails the workflow", async () => {
   expect(await order.end()).toMatchObject({ state: "failed", error: { code: "STEP_MISUSED" } });
 });
 
+const forgetful: Code = async ({ step }) => ["a", "b"].forEach(async (it) => await step(it));
+
 test.each<[string, Code]>([
-  ["forEach with steps", async ({ step }) => ["a", "b"].forEach(async (it) => await step(it))],
+  ["forEach with steps", forgetful],
   ["forEach with children", async ({ child }) => ["a", "b"].forEach(async (it) => await child(it))],
   ["a map without await", async ({ map }) => void map("a")],
   ["a step with only a catch", async ({ step }) => void step("a").catch(() => {})],
+  ["forEach after I/O", inOrder((kit) => kit.io(100), forgetful)],
   ["again()", async ({ step }) => [step("a").catch(() => {}), again(undefined)][1]],
 ])("unawaited: %s pauses the workflow until a deploy awaits it", async (_, notify) => {
   const paid =
@@ -48,6 +52,16 @@ test.each<[string, Code]>([
   await order.world.drive(order.app.createWorker().start());
   expect(await order.end()).toEqual({ state: "succeeded" });
   expect(order.done).toEqual(["charge", "a", "b"]);
+});
+
+test("unawaited: a read of a map's results does not hide a forEach before it", async () => {
+  await using order = await deployed(async (kit) => {
+    const results = await kit.ctx.map(kit.work, ["pack"]);
+    await forgetful(kit);
+    await results.toArray();
+  });
+  const text = expect.stringContaining("awaiting the step a");
+  expect(await order.why()).toMatchObject({ code: "replay-failed", text });
 });
 
 test("unawaited: a snooze may leave a step for the next call", async () => {
@@ -72,6 +86,32 @@ test.each<[string, Code]>([
   expect(await order.end()).toEqual({ state: "succeeded" });
   expect(events.seen).toMatchObject([{ step: "mail" }]);
 });
+
+/** Each order of the loser's request and the handler's return, a few turns apart. */
+const TURNS = [0, 1, 2, 3].flatMap((request) => [0, 1, 2, 3].map((end) => ({ request, end })));
+
+test.each(["succeeds", "fails"])(
+  "unawaited: a race's loser pauses nothing, whenever it requests a step, if the winner %s",
+  async (outcome) => {
+    const pay = () => (outcome === "fails" ? Promise.reject(new Error("No.")) : "paid");
+    for (const { request, end } of TURNS) {
+      const decided = Promise.withResolvers<void>();
+      const turns = async (count: number) => {
+        for (let turn = 0; turn < count; turn += 1) await nextTurn(order.world.clock);
+      };
+      await using order = await deployed(async ({ ctx, step, wait }) => {
+        await wait();
+        const loser = decided.promise.then(() => turns(request + 1)).then(() => step("mail"));
+        await ctx.race([ctx.step("pay", pay, { retry: { attempts: 1 } }), loser]).catch(() => {});
+        decided.resolve();
+        await turns(end);
+      });
+      await order.wake();
+      const task = await order.world.drive(order.app.tasks.get(order.handle.id));
+      expect(task?.state, `request after ${request} turns, end after ${end}`).toBe("succeeded");
+    }
+  },
+);
 
 test("unawaited: a child exists before a later step runs", async () => {
   await using order = await deployed(async ({ ctx, child }) => {
