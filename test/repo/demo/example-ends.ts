@@ -21,3 +21,8 @@ export const SAYS: Readonly<Record<string, RegExp>> = {
   "bulk.ts": /^1000 results, the last one is "user 999 knows"$/,
   "follow.ts": /^all 3 files are copied$/,
 };
+
+/** Node's options for an example. The one that counts starts must not depend on the load. */
+export function nodeOptionsOf(name: string): string[] {
+  return name === "limits.ts" ? ["--import", new URL("steady-time.mjs", import.meta.url).href] : [];
+}

@@ -4,7 +4,7 @@ import { compiledProgram } from "../../support/compiled-program.ts";
 import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { filesIn, textOf } from "../tidy/files.ts";
-import { SAYS } from "./example-ends.ts";
+import { nodeOptionsOf, SAYS } from "./example-ends.ts";
 
 failOnMistakes();
 
@@ -16,7 +16,7 @@ function example(name: string, store: string, ...args: string[]): Program {
   const program = AS_IT_STANDS.includes(name)
     ? ["--import", "tsx", fileURLToPath(source)]
     : [compiledProgram(source)];
-  return new Program([...program, ...args], { ETASK_STORE: store });
+  return new Program([...nodeOptionsOf(name), ...program, ...args], { ETASK_STORE: store });
 }
 
 test.each(Object.entries(SAYS))("examples: %s runs", async (name, says) => {

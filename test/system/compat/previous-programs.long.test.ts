@@ -2,7 +2,7 @@
 import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { SAYS } from "../../repo/demo/example-ends.ts";
+import { nodeOptionsOf, SAYS } from "../../repo/demo/example-ends.ts";
 import {
   complaintsAboutCommands,
   expectProgramsToEnd,
@@ -76,7 +76,8 @@ test("previous release: its tests pass", SESSION, () => expectTestsToPass(projec
 test.each(Object.entries(SAYS))("previous release: its example %s runs", async (name, says) => {
   await using folder = await openFolder();
   const env = { ETASK_STORE: `embedded:${folder.path}` };
-  const { code, said } = await run(["tsx", `examples/${name}`], project.folder, env);
+  const command = ["tsx", ...nodeOptionsOf(name), `examples/${name}`];
+  const { code, said } = await run(command, project.folder, env);
   const broken = BROKEN_EXAMPLES[name];
   expect(code, said).toBe(broken ? 1 : 0);
   expect(said).toMatch(broken?.code ?? new RegExp(says, "m"));
