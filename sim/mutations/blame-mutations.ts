@@ -33,8 +33,8 @@ export const BLAME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/suspects.ts",
-        find: "const isOnlyCause = taskCount === 1 ||",
-        replace: "const isOnlyCause = taskCount > 0 ||",
+        find: "const isOnlyCause = (taskCount === 1 &&",
+        replace: "const isOnlyCause = (taskCount > 0 &&",
       },
     ],
     caughtBy: ["I11"],

@@ -23,7 +23,7 @@ import { deleteInFlightPart, exitedPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
-import { lentKey, refusedKey } from "../task/processes/stopping-key.ts";
+import { lentKey } from "../task/processes/stopping-key.ts";
 import type { WorkerRecord } from "../task/records/process-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import type { PermitView } from "./take/limits/permit-view.ts";
@@ -92,18 +92,17 @@ export class Departure {
    * Closes the session. If handlers with permits still run, it sets {@link pending} and returns
    * without waiting for them. Never rejects.
    *
-   * `wasRefused`: the store has refused a commit by which this worker tried to take tasks. That
-   * leaves a key behind, which has to be deleted.
+   * `statusKeys`: the keys that this worker's takes have left behind, which have to be deleted.
    */
-  async leave(wasRefused: boolean): Promise<void> {
+  async leave(statusKeys: readonly string[]): Promise<void> {
     const { session, record } = this.#deps;
-    if (this.#permitHolders.size === 0 || session.lost.aborted) return this.#close(wasRefused);
+    if (this.#permitHolders.size === 0 || session.lost.aborted) return this.#close(statusKeys);
     const ended = within(Promise.all(this.#permitHolders), { signals: [session.lost] });
-    this.pending = ended.then(() => this.#close(wasRefused));
+    this.pending = ended.then(() => this.#close(statusKeys));
     await session.put(encodeRecord({ ...record, queues: [], concurrency: 0 })).catch(() => {});
   }
 
-  async #close(wasRefused: boolean): Promise<void> {
+  async #close(statusKeys: readonly string[]): Promise<void> {
     const { store, worker, session, permits } = this.#deps;
     const hasReturnedPermits = await permits.close(session.lost.aborted);
     this.#removeExitHook?.();
@@ -111,10 +110,9 @@ export class Departure {
     // Delete the worker's status keys only after its session. Until then, `refusedKey` keeps a
     // delayed copy of a refused take from succeeding. `lentKey` tells rescuers to look for the
     // worker's permits, so it stays unless all were returned.
-    const deletions = [
-      ...(wasRefused ? [refusedKey(worker)] : []),
-      ...(hasReturnedPermits ? [lentKey(worker)] : []),
-    ].map((key) => deleteInFlightPart(key, worker));
+    const deletions = [...statusKeys, ...(hasReturnedPermits ? [lentKey(worker)] : [])].map((key) =>
+      deleteInFlightPart(key, worker),
+    );
     if (deletions.length > 0) await store.commit(deletions).catch(() => {});
   }
 }

@@ -44,5 +44,5 @@ export async function startMortalWorker(
   const deafen = () => {
     for (const store of troubled) store.late = sessionWatches(id);
   };
-  return { worker, kill, cutOff, deafen };
+  return { app, worker, kill, cutOff, deafen };
 }

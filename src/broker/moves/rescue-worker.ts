@@ -22,6 +22,7 @@ import { del, keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
+  inFlightKey,
   inFlightRange,
   lostKey,
   signalRange,
@@ -31,11 +32,16 @@ import {
 } from "../../task/keys/keyspace.ts";
 import { listAcceptances } from "../../task/nodes/acceptances.ts";
 import { lossRevision } from "../../task/processes/loss-record.ts";
-import { exitedKey, stoppingKey, unhandledErrorKey } from "../../task/processes/stopping-key.ts";
+import {
+  exitedKey,
+  overtakenKey,
+  stoppingKey,
+  unhandledErrorKey,
+} from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeInFlight } from "../../task/records/decode.ts";
 import type { LostRecord, WorkerRecord } from "../../task/records/process-records.ts";
-import { encodeRecord } from "../../task/records/records.ts";
+import { encodeRecord, type InFlightRecord } from "../../task/records/records.ts";
 import type { Adopter } from "./adopt.ts";
 import { freeDeadWorkersPermits } from "./permits.ts";
 import { deleteInFlightPart, type RescueScope } from "./rescue.ts";
@@ -155,7 +161,7 @@ export async function rescueOwn(
 }
 
 /** The tasks that a worker took in one commit. */
-export interface InFlightList {
+export interface InFlightList extends InFlightRecord {
   readonly key: string;
   readonly ids: readonly string[];
   readonly revision: Revision;
@@ -166,7 +172,7 @@ export function decodeInFlightLists(entries: readonly Entry[]): InFlightList[] {
   return entries.flatMap((entry) => {
     const record = readOr(entry, decodeInFlight);
     const { key, modRevision: revision } = entry;
-    return record ? [{ key, ids: Object.values(record.queues).flat(), revision }] : [];
+    return record ? [{ ...record, key, ids: Object.values(record.queues).flat(), revision }] : [];
   });
 }
 
@@ -189,12 +195,16 @@ function workerEndOf(worker: string, lists: InFlightList[], wasRestored: boolean
   // The process writes this list when an unhandled error ends it.
   const crashList = listAt(unhandledErrorKey(worker));
   const batches = lists.filter((list) => list.ids.length > 0 && list !== crashList);
+  const last = batches.at(-1);
+  const overtakenBatch = listAt(overtakenKey(worker))?.batch;
   return {
     wasStopping: wasRestored || listAt(stoppingKey(worker)) !== undefined,
     hasExited: listAt(exitedKey(worker)) !== undefined,
     ...(crashList && { crash: { taskId: crashList.ids[0] } }),
     taskCount: new Set(batches.flatMap(({ ids }) => ids)).size,
-    lastBatch: batches.at(-1)?.ids ?? [],
+    lastBatch: last?.ids ?? [],
+    beside: last?.beside,
+    wasOvertaken: !!last && !!overtakenBatch && last.key <= inFlightKey(worker, overtakenBatch),
   };
 }
 

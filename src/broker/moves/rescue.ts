@@ -31,6 +31,7 @@ import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import {
   EMPTY_IN_FLIGHT_LIST,
   exitedKey,
+  overtakenKey,
   stoppingKey,
   unhandledErrorKey,
 } from "../../task/processes/stopping-key.ts";
@@ -180,6 +181,12 @@ export function stoppingPart(worker: string, alive: Guard): Part {
 /** Records that a worker's process exits without revoking its lease. */
 export function exitedPart(worker: string, alive: Guard): Part {
   return { guards: [alive], writes: [put(exitedKey(worker), encodeRecord(EMPTY_IN_FLIGHT_LIST))] };
+}
+
+/** Records that another worker of the process takes a task after this worker's `batch`. */
+export function overtakenPart(worker: string, batch: number, alive: Guard): Part {
+  const record = encodeRecord({ ...EMPTY_IN_FLIGHT_LIST, batch });
+  return { guards: [alive], writes: [put(overtakenKey(worker), record)] };
 }
 
 /**

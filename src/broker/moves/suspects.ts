@@ -10,6 +10,9 @@
  * For example, tasks A and B are lost together twice, and become suspects. Each then starts alone.
  * B succeeds. A is lost a third time, as the only task of its worker, and fails.
  *
+ * What dies is a process, which may have several workers. So "the only task" and "started last"
+ * count the tasks of all of them, as far as the dead worker has recorded those (`probation.ts`).
+ *
  * A task that ends an attempt itself is no longer a suspect ({@link clearedCounts}).
  */
 
@@ -33,6 +36,9 @@ const GROUPS = 32;
 const ALONE_MS = 10_000;
 const ALONE_MS_MAX = 160_000;
 
+/** What the other workers of a process held when one of them took a suspect. */
+export type Beside = "tasks" | "suspects";
+
 /** How a dead worker ended, and the tasks that it held. */
 export interface WorkerEnd {
   /** The worker had been told to stop, or the store has lost writes. */
@@ -48,6 +54,10 @@ export interface WorkerEnd {
   readonly taskCount: number;
   /** The ids in the last batch that it took. */
   readonly lastBatch: readonly string[];
+  /** The {@link Beside} of that batch, or a value of a newer version. */
+  readonly beside?: string | undefined;
+  /** After that batch, another worker of its process has begun to take a task. */
+  readonly wasOvertaken?: boolean;
 }
 
 /** What counts against a task. Its state stores these numbers as `lost` and `accused`. */
@@ -61,7 +71,7 @@ interface Blame {
 export function blameFor(
   id: string,
   before: Blame,
-  { wasStopping, hasExited, crash, taskCount, lastBatch }: WorkerEnd,
+  { wasStopping, hasExited, crash, taskCount, lastBatch, beside, wasOvertaken }: WorkerEnd,
 ): Blame & { readonly mustFail: boolean } {
   const hasOtherCause = wasStopping || (crash !== undefined && crash.taskId !== id);
   if (hasOtherCause) return { ...before, mustFail: false };
@@ -73,10 +83,16 @@ export function blameFor(
   }
   const wasSuspect = before.losses >= SUSPECT_FROM;
   // A task that kills its process quickly is the last that the worker starts.
-  const wasStartedLast = wasSuspect && lastBatch.length === 1 && lastBatch[0] === id;
+  const wasLastInWorker = lastBatch.length === 1 && lastBatch[0] === id;
+  const wasStartedLast = wasSuspect && wasLastInWorker && !wasOvertaken;
   const timesStartedLast = wasStartedLast ? before.timesStartedLast + 1 : 0;
-  const isOnlyCause = taskCount === 1 || crash !== undefined;
-  const hasReachedMax = timesStartedLast >= STARTED_LAST_MAX || losses >= LOST_WORKERS_MAX;
+  const isOnlyCause = (taskCount === 1 && !beside && !wasOvertaken) || crash !== undefined;
+  // One worker lets its suspects take turns at being last (`startedTogether`). Several may start
+  // theirs in the same order each time, so being last counts only once the suspects before it have
+  // had the longest probation in which to kill the process.
+  const isOrderTelling = beside !== "suspects" || aloneMs({ lost: before.losses }) === ALONE_MS_MAX;
+  const wasLastTooOften = isOrderTelling && timesStartedLast >= STARTED_LAST_MAX;
+  const hasReachedMax = wasLastTooOften || losses >= LOST_WORKERS_MAX;
   return { losses, timesStartedLast, mustFail: (wasSuspect && isOnlyCause) || hasReachedMax };
 }
 
@@ -86,7 +102,7 @@ export function isSuspect(counts: Partial<Counts>): boolean {
 }
 
 /**
- * How long a worker starts nothing else after a suspect (`worker/take/probation.ts`). The time
+ * How long a process starts nothing else after a suspect (`worker/take/probation.ts`). The time
  * doubles with each loss, for tasks that take longer to kill their process.
  */
 export function aloneMs(counts: Partial<Counts>): number {

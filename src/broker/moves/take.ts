@@ -41,6 +41,7 @@ import { formatOf, type TaskFormat } from "../../task/records/task-format.ts";
 import { stopKeysOf } from "../../task/steps/above.ts";
 import type { Waiter } from "../limits/budget.ts";
 import type { Permits } from "../limits/permit-cache.ts";
+import type { Beside } from "./suspects.ts";
 
 /**
  * The value of `hand/{worker}/permits`, which says that the worker may hold lent permits.
@@ -71,6 +72,8 @@ export interface TakingWorker {
   readonly alive: Guard;
   /** Set if the take also records that a task with `atMostOnce` has begun: the state's `began`. */
   readonly began?: number;
+  /** Set if it takes suspects while other workers of its process hold tasks. */
+  readonly beside?: Beside | undefined;
   /** The revision of a queue's settings as the worker knows them; 0 without a record. */
   settingsRevision(queue: string): Revision;
   /**
@@ -173,7 +176,7 @@ export function takeBatch(
 }
 
 function inFlightPart(
-  { worker, alive }: TakingWorker,
+  { worker, alive, beside }: TakingWorker,
   batch: number,
   entries: readonly ReadyEntry[],
   format: TaskFormat,
@@ -185,7 +188,8 @@ function inFlightPart(
     ids.push(record.id);
     idsByQueue.set(position.queue, ids);
   }
-  const writes = [put(key, format.encode({ queues: Object.fromEntries(idsByQueue) }))];
+  const list = { queues: Object.fromEntries(idsByQueue), ...(beside && { beside }) };
+  const writes = [put(key, format.encode(list))];
   const isLent = ({ permits }: ReadyEntry) => permits?.wanted.some(({ lentFor }) => lentFor);
   if (entries.some(isLent)) writes.push(put(lentKey(worker), LENT_PERMITS_VALUE));
   return { guards: [alive, keyAbsent(key)], writes, witness: key };

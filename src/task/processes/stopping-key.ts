@@ -49,5 +49,13 @@ export function exitedKey(worker: string): string {
   return `${PREFIX.hand}${worker}/exited`;
 }
 
+/**
+ * `hand/{worker}/overtaken`: while the worker held a task that is suspected of crashing workers,
+ * another worker of its process began to take a task.
+ */
+export function overtakenKey(worker: string): string {
+  return `${PREFIX.hand}${worker}/overtaken`;
+}
+
 /** The value of a status key that names no task: an empty in-flight list. */
 export const EMPTY_IN_FLIGHT_LIST: InFlightRecord = { queues: {} };

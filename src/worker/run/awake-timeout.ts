@@ -17,7 +17,7 @@ import type { AttemptRun } from "./attempt-run.ts";
  * - a permit of a limit;
  * - a slot of a queue that has its own concurrency or a strict order;
  * - the slot of a batch, of a chunk of a map, or of an idle task;
- * - a whole worker, which runs it alone because it is suspected of crashing workers.
+ * - a whole process, which runs it alone because it is suspected of crashing workers.
  *
  * It is also 0 for a canvas (`chain`, `group`), which waits for nothing but steps. In every case,
  * `awakeMs` in the task's state is a minimum. That is set if an earlier sleep cut off a branch that

@@ -37,7 +37,12 @@ function workerWith({ slotsMax = 4, queue, hasHeadroom = true, running = [] }: C
     hasHeadroom: () => hasHeadroom,
     options: resolveWorkerOptions({ queues: ["q"], concurrency: slotsMax }),
     endedTrees: { shouldSkip: ({ record }) => record.parent?.id === "over" },
-    probation: new Probation(runtime.clock, () => {}),
+    probation: new Probation({
+      clock: runtime.clock,
+      owner: slots,
+      onChange: () => {},
+      recordOvertaken: async () => {},
+    }),
     space: { allows: () => true },
     oldHandlers: { has: () => false },
     strictTakes: new Set(),

@@ -210,6 +210,7 @@ export class Reservation implements SlotWaiter {
     if (this.#stage === "released") return;
     if (typeof fate === "string") this.#releaseUntaken(fate);
     else this.#releaseTaken(fate);
+    if (this.#stage !== "picked") this.#deps.probation.released(this.entry.record);
     this.#stopKeepingLease?.();
     this.#stage = "released";
   }

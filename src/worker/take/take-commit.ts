@@ -21,6 +21,7 @@
 import { pause } from "../../base/async/loop.ts";
 import { publish } from "../../base/events/events.ts";
 import { settleRefused } from "../../broker/moves/refused-takes.ts";
+import { isSuspect } from "../../broker/moves/suspects.ts";
 import {
   type HeldBack,
   mayApplyLater,
@@ -85,11 +86,12 @@ export class TakeCommit {
   }
 
   /**
-   * Resolves when each reservation has started or is released. Never rejects. The commit is sent at
-   * once, but its tasks start only after the `earlier` takes have ended.
+   * Resolves when each reservation has started or is released. Never rejects. The commit does not
+   * wait for the `earlier` takes, but its tasks start only after those have ended.
    */
   async run(signal: AbortSignal, earlier: readonly Promise<void>[]): Promise<void> {
-    const { runtime, session, slots } = this.#deps;
+    const { runtime, session, slots, probation } = this.#deps;
+    if (probation.wouldOvertake) await probation.overtake();
     const endTiming = slots.timeTake();
     try {
       if (this.#reservations.some(({ entry }) => entry.permits?.costs)) await this.#charge();
@@ -126,10 +128,12 @@ export class TakeCommit {
 
   /** Gives up after `stop` if the store keeps rejecting the take, as a full one does. */
   async #commit(entries: readonly ReadyEntry[], stop: AbortSignal): Promise<Answered> {
-    const { store, runtime, session, guards, takenBatches, arbiter } = this.#deps;
+    const { store, runtime, session, guards, takenBatches, arbiter, probation } = this.#deps;
     const settingsRevision = (queue: string) => this.#pickedUnder.get(queue) ?? 0;
-    const taker = { ...guards.current(), settingsRevision };
     const listId = takenBatches.begin();
+    const hasSuspect = entries.some(({ record }) => isSuspect(record));
+    const beside = hasSuspect ? probation.takesSuspects(listId) : undefined;
+    const taker = { ...guards.current(), settingsRevision, beside };
     try {
       const take = takeBatch(taker, listId, entries, runtime.clock.now());
       const results = await commitUntilKnown(store, take.parts, runtime, session.lost, stop);

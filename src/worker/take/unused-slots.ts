@@ -7,7 +7,7 @@
  * for {@link WITHDRAW_AFTER_MS}. The delays are needed because each change is written to the store,
  * and at a limit that is just reached, obstacles come and go constantly.
  *
- * For a while after it takes a task that is suspected of crashing workers (`probation.ts`), a
+ * During the probation of a task that is suspected of crashing workers (`probation.ts`), a
  * worker takes nothing else and does not even follow the shards of others. So that obstacle is
  * reported even if no waiting task is known.
  */

@@ -150,7 +150,9 @@ class EmptinessCheck {
     const { takenCount, running } = life;
     const at = this.#deps.runtime.clock.monotonic();
     const last = this.#last;
-    this.#last = { life, takenCount, isRunning: running > 0, at };
+    // A suspect holds all workers of its process, for longer than they would wait for their tasks.
+    const isRunning = running > 0 || life.takingParts?.taker.waitsForOtherWorker === true;
+    this.#last = { life, takenCount, isRunning, at };
     const wasIdle = last?.life === life && last.takenCount === takenCount && !last.isRunning;
     if (wasIdle) this.#idleMs += at - last.at;
     else this.#hasWorkedSinceSearch = true;

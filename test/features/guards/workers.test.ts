@@ -20,7 +20,7 @@ import {
   workerKey,
 } from "../../../src/task/keys/keyspace.ts";
 import { recordLoss } from "../../../src/task/processes/loss-record.ts";
-import { refusedKey, stoppingKey } from "../../../src/task/processes/stopping-key.ts";
+import { overtakenKey, refusedKey, stoppingKey } from "../../../src/task/processes/stopping-key.ts";
 import { askAhead } from "../../../src/task/processes/time-question.ts";
 import { readWorkers } from "../../../src/task/read/live-workers.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
@@ -525,6 +525,26 @@ test("a worker that is declared dead as it begins to stop leaves no key behind",
   expect(scene.keysUnder("hand/")).toEqual([]);
 });
 
+test("a worker that is declared dead as its suspect is overtaken leaves no key behind", async () => {
+  await using scene = await createScene();
+  const { world, calls } = scene;
+  await scene.enqueue("a");
+  for (let runs = 1; runs <= 2; runs += 1) {
+    const { kill } = await scene.startWorker({ concurrency: 1 });
+    await world.until(() => calls.length === runs);
+    await kill();
+  }
+  const { id, kill } = await scene.startWorker({ concurrency: 1 });
+  await world.until(() => calls.length === 3);
+  // The workers of a scene have one clock, and so count as one process.
+  await scene.startWorker();
+  const overtaking = await world.hold(putting(overtakenKey(id)), () => void scene.enqueue("b"));
+  await kill();
+  await scene.rescue(id);
+  await overtaking.release();
+  expect(scene.keysUnder(`hand/${id}/`)).toEqual([]);
+});
+
 /** The memory store has no lease thread, so this collects what an exit would hand to that. */
 function noteLastWrites(): readonly Part[] {
   const parts: Part[] = [];
@@ -568,7 +588,7 @@ test("a worker that is declared dead as its process exits leaves no key behind",
   departure.leaveAtExit();
   departure.keepLeaseAtExit();
   runExitHooks(0);
-  await departure.leave(false);
+  await departure.leave([]);
   expect(lastWrites).toHaveLength(1);
   await store.commit(lastWrites);
   expect(scene.keysUnder("hand/")).toEqual([]);
