@@ -194,6 +194,22 @@ test("repeated names: a loser's uses count, also in a replay", async () => {
   expect(flow.effects).toEqual(["send 1", "send 2", "send thanks"]);
 });
 
+test("repeated names: a loser's one use is no repetition, however late a replay gets to it", async () => {
+  await using flow = await start(async (ctx, { io, send }) => {
+    const remind = () => io(10).then(() => ctx.run(send, "a").then(() => ctx.waitFor(go)));
+    const late = async () => {
+      await ctx.sleep("deadline", "10s");
+      // The replay waits here, so the loser requests its step after the deadline.
+      await io(100);
+      await ctx.step("note", () => {});
+    };
+    await ctx.race({ remind, late });
+    await ctx.sleep("pause", "30s");
+  });
+  expect(await flow.end()).toMatchObject({ state: "succeeded" });
+  expect(flow.effects).toEqual(["send a"]);
+});
+
 test("repeated names: I/O after the loop, and reading a map's results, do no harm", async () => {
   await using flow = await start(async (ctx, { send, io, did }) => {
     await Promise.resolve();
