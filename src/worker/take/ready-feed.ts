@@ -8,13 +8,13 @@
  *
  * Reads and the watch run concurrently, which causes two races. A task that is added beyond the
  * horizon during a read may be missing from the read's result, so the horizon then advances only up
- * to that task. And if the watch reports a deletion before the read returns that entry, the window
- * gets a stale entry. That is harmless, because the store refuses to take it.
+ * to that task. And if the watch reports a deletion before the read returns that entry, it is
+ * removed again. The store would refuse to take it, but the attempt would use up its key's turn.
  */
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import type { KeyRange } from "../../store/range.ts";
-import type { Entry, Store, WatchEvent } from "../../store/store.ts";
+import type { Entry, Revision, Store, WatchEvent } from "../../store/store.ts";
 import { readReady } from "./read-ready.ts";
 import { ReadyScan } from "./ready-scan.ts";
 import { ReadyWindow } from "./ready-window.ts";
@@ -43,6 +43,8 @@ export class ReadyFeed {
   #restarts = 0;
   /** The smallest key that was added beyond the horizon since the current scan started. */
   #firstAddedBeyond: string | undefined;
+  /** The revisions of the deletions beyond the horizon during the current scan, by key. */
+  #deletedBeyond: Map<string, Revision> | undefined;
 
   constructor(deps: FeedDeps, range: KeyRange, capacity: number) {
     this.#deps = deps;
@@ -67,7 +69,9 @@ export class ReadyFeed {
     if (this.#restarts === 0 || !this.isLow) return Promise.resolve();
     if (this.#scanning) return this.#scanning;
     const scanning = this.#readMore(this.#restarts).finally(() => {
-      if (this.#scanning === scanning) this.#scanning = undefined;
+      if (this.#scanning !== scanning) return;
+      this.#scanning = undefined;
+      this.#deletedBeyond = undefined;
     });
     this.#scanning = scanning;
     return scanning;
@@ -78,9 +82,18 @@ export class ReadyFeed {
    * do not: they only confirm tasks that this worker has taken itself.
    */
   apply(event: WatchEvent): boolean {
-    if (event.type === "delete") return !!this.window.remove(event.key, event.modRevision);
+    if (event.type === "delete") return !!this.remove(event.key, event.modRevision);
     this.insert(event.entry);
     return true;
+  }
+
+  /** Applies a deletion at `revision`. Returns the entry if it was in the window. */
+  remove(key: string, revision: Revision): ReadyEntry | undefined {
+    if (this.#scanning && key >= this.window.horizon) {
+      this.#deletedBeyond ??= new Map();
+      if (this.#deletedBeyond.size < RANGE_LIMIT_MAX) this.#deletedBeyond.set(key, revision);
+    }
+    return this.window.remove(key, revision);
   }
 
   /** Adds an entry if it belongs in the window. Pass `decoded` if it was decoded already. */
@@ -113,6 +126,7 @@ export class ReadyFeed {
       for (const entry of page.entries) this.insert(entry);
       const skippedAll = page.entries.length > 0 && this.window.size === size;
       this.#readSizeMin = skippedAll ? Math.min(2 * wanted, RANGE_LIMIT_MAX) : 0;
+      for (const [key, revision] of this.#deletedBeyond ?? []) this.window.remove(key, revision);
     }
     this.#deps.changed();
   }

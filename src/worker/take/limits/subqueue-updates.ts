@@ -5,9 +5,10 @@
  * taken the task, so it counts in the round-robin.
  *
  * The watch runs during the listing, so an event may be newer than a page that arrives after it.
- * There are two cases. A new subqueue that gets an event first ignores its page, and is read
- * separately. A subqueue from an earlier listing stays in use and records its events; when its page
- * arrives, the page replaces its tasks, and the events are applied again.
+ * There are two cases. A new subqueue that gets a task first ignores its page, and is read
+ * separately; deletions that come first are applied to its page. A subqueue from an earlier listing
+ * stays in use and records its events; when its page arrives, the page replaces its tasks, and the
+ * events are applied again.
  *
  * An *evicted* subqueue has no tasks in memory, so only its position is updated.
  */
@@ -20,7 +21,7 @@ import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { SubqueueHead } from "./subqueue-heads.ts";
 import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
 
-const SERVED_UNLISTED_MAX = 20_000;
+const UNLISTED_MAX = 20_000;
 
 /** Keeps a {@link SubqueueTable} up to date. */
 export class SubqueueUpdates {
@@ -28,6 +29,8 @@ export class SubqueueUpdates {
   readonly #table: SubqueueTable;
   /** The prefixes of subqueues from which a task was taken before the listing reached them. */
   readonly #servedUnlisted = new Set<string>();
+  /** The revisions that have deleted those tasks, by their keys. */
+  readonly #deletedUnlisted = new Map<string, Revision>();
 
   constructor(deps: SubqueuesDeps, table: SubqueueTable) {
     this.#deps = deps;
@@ -46,6 +49,7 @@ export class SubqueueUpdates {
   endListing(): void {
     this.#table.loader.isListing = false;
     this.#servedUnlisted.clear();
+    this.#deletedUnlisted.clear();
     for (const subqueue of this.#table.cached.values()) {
       if (subqueue.eventsToReplay) this.#replace(subqueue, { entries: [], rest: 0 });
     }
@@ -75,6 +79,11 @@ export class SubqueueUpdates {
     if (this.#servedUnlisted.delete(subqueue.key))
       table.roundRobin.countStart(subqueue, head && limitsNeeded(head));
     if (!cached) this.#fill(subqueue, page, head);
+    // The store would refuse to take a deleted task, but the attempt would use up its key's turn.
+    for (const { key } of page.entries) {
+      const deletedAt = this.#deletedUnlisted.get(key);
+      if (deletedAt !== undefined) subqueue.feed.remove(key, deletedAt);
+    }
     table.update(subqueue);
   }
 
@@ -102,14 +111,15 @@ export class SubqueueUpdates {
   #applyDeletion({ key, modRevision }: WatchEvent, start: string, subqueue?: CachedSubqueue): void {
     const table = this.#table;
     // Undefined if the task was not cached, or if this worker has removed it to take it.
-    const removed = subqueue?.feed.window.remove(key, modRevision);
+    const removed = subqueue?.feed.remove(key, modRevision);
     table.picked.deleted(key, modRevision);
     this.#deps.permits.noteDequeued(key, removed);
     if (!subqueue) {
       const evicted = table.evicted.get(start);
       if (evicted) table.roundRobin.countStart(evicted);
-      else if (table.loader.isListing && this.#servedUnlisted.size < SERVED_UNLISTED_MAX) {
+      else if (table.loader.isListing && this.#servedUnlisted.size < UNLISTED_MAX) {
         this.#servedUnlisted.add(start);
+        if (this.#deletedUnlisted.size < UNLISTED_MAX) this.#deletedUnlisted.set(key, modRevision);
       }
       return;
     }

@@ -119,6 +119,29 @@ test.each([1, 2])("lines: a task deleted during its take stays out of a line of 
   expect(subqueues.head?.key).toBe(entries[1]?.key);
 });
 
+test("subqueues: a task deleted before its page arrives does not use its key's turn", () => {
+  const { subqueues } = createSubqueues();
+  const [gone, next] = [waiting("a", 5, 1), waiting("a", 5, 2)];
+  subqueues.updates.beginListing(2);
+  subqueues.updates.apply({ type: "delete", key: gone.key, modRevision: 3 });
+  subqueues.updates.listed({ entries: [gone, next], rest: 0 });
+  expect(subqueues.takeHead()?.key).toBe(next.key);
+});
+
+test("subqueues: a task deleted during a refill does not use its key's turn", async () => {
+  const { subqueues, store } = createSubqueues();
+  const [first, gone, next] = [waiting("a", 5, 1), waiting("a", 5, 2), waiting("a", 5, 3)];
+  const writes = [gone, next].map(({ key, value }) => put(key, value));
+  await store.commit([{ guards: [], writes }]);
+  subqueues.updates.beginListing(1);
+  subqueues.updates.listed({ entries: [first], rest: 2 });
+  subqueues.takeHead();
+  const refills = subqueues.refill();
+  subqueues.updates.apply({ type: "delete", key: gone.key, modRevision: 9 });
+  await Promise.all(refills);
+  expect(subqueues.takeHead()?.key).toBe(next.key);
+});
+
 test("subqueues: other tasks wait a second for keys-only entries, from their read", async () => {
   const { subqueues, store, clock } = createSubqueues();
   const entries = [waiting("a", 9, 1)];
