@@ -1,16 +1,25 @@
 /** R6 and R7: each piece of work has one idempotency key, and no other piece has that key. */
 import type { WatchEvent } from "../../src/store/store.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
 import { decodeStep } from "../../src/task/steps/step-record.ts";
 import type { Find } from "./check.ts";
 import type { Work } from "./diary.ts";
 import type { Lineage, RevisionChanges } from "./lineage.ts";
+
+/** A key as an attempt has got it. `own` is the key of its step in the store. */
+interface Grant {
+  readonly key: string;
+  readonly fence: number;
+  readonly own: string | undefined;
+  readonly spec: SpecRecord;
+}
 
 /** Compares the keys that handlers got with the tasks as they were taken. */
 export class KeyCheck {
   readonly #lineage: Lineage;
   readonly #find: Find;
   readonly #pieces = new Map<string, string>();
-  readonly #keys = new Map<string, string>();
+  readonly #grants = new Map<string, Grant>();
   /** The revision that has recorded the success of the work with a key. */
   readonly #done = new Map<string, number>();
   /** The key of each attempt of a task without steps, as `id@fence`. */
@@ -47,7 +56,7 @@ export class KeyCheck {
     if (!taken || this.#echoes.has(id.split("/")[0] as string)) return;
     const { spec, born, fresh } = taken;
     if (step === undefined) this.#own.set(`${id}@${fence}`, key);
-    const forgot = own && (spec.forgot?.[own] ?? spec.forgot?.[`${own}:token`]);
+    const forgot = forgottenBy(spec, own);
     const piece =
       `the ${kind} of ${step ?? "the task"} in ${id} (created at ${born}, input ${fresh + 1}` +
       `${forgot === undefined ? "" : `, forgotten by run ${forgot}`})`;
@@ -56,11 +65,27 @@ export class KeyCheck {
     if ((this.#done.get(key) ?? fence) < fence) {
       this.#find("R6", fence, id, `${piece} has the key of work that has succeeded`);
     }
-    if ((this.#keys.get(piece) ?? key) !== key)
+    const grant = { key, fence, own, spec };
+    const known = this.#grants.get(piece) ?? grant;
+    if (known.key !== key && !isForgottenBetween(known, grant))
       this.#find("R7", fence, id, `${piece} has two keys`);
     this.#pieces.set(key, piece);
-    this.#keys.set(piece, key);
+    this.#grants.set(piece, grant);
   }
+}
+
+/** The last run that has forgotten a step. */
+function forgottenBy({ forgot }: SpecRecord, own: string | undefined): number | undefined {
+  return own === undefined ? undefined : (forgot?.[own] ?? forgot?.[`${own}:token`]);
+}
+
+/**
+ * A forgotten use of a repeated name may return under another number, which does not show that. So
+ * the number that it had in the earlier attempt decides.
+ */
+function isForgottenBetween(one: Grant, other: Grant): boolean {
+  const { own } = one.fence < other.fence ? one : other;
+  return forgottenBy(one.spec, own) !== forgottenBy(other.spec, own);
 }
 
 /** A function of a saga returns its key. */

@@ -31,6 +31,21 @@ test("regressions: a saga that is paused for a refused name is cancelled and und
   expect(works?.filter(({ isUndo }) => isUndo)).toHaveLength(1);
 });
 
+test("regressions: a forgotten step gets a new key, also under another number", async () => {
+  // A signal adds a sleep, so the function is the third use of the name instead of the second.
+  const stages = [
+    strict({ kind: "signal", ms: 500, answers: 100 }),
+    strict({ kind: "function", tries: [] }),
+  ];
+  const retry = at(2_000, { kind: "retry", from: 0 }, { kind: "signal", note: "e1" });
+  const plan = definePlan({ repeats: true, steps: [at(500, enqueue({ stages })), retry] });
+  // With this seed, steps of all kinds share one name.
+  const { findings, journal } = await runPlan({ ...plan, seed: 8 });
+  expect(findings.map(findingText)).toEqual([]);
+  const works = journal.tasks[0]?.runs.flatMap(({ steps }) => steps.flatMap((step) => step.works));
+  expect(works).toHaveLength(2);
+});
+
 test("regressions: an edit of the priority of an undo ends with that undo", async () => {
   const booking = { kind: "function", tries: [], undo: [] } as const;
   const stages = [strict(booking), strict({ kind: "sleep", ms: 5_000 })];
