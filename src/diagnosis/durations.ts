@@ -8,9 +8,8 @@
 
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { ageText } from "../base/time/duration.ts";
-import { cancelAdvice } from "../broker/why/cancel-advice.ts";
+import { cancelAdvice, hangAdvice } from "../broker/why/cancel-advice.ts";
 import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
-import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import { aboutGroup, withoutStep, withRemedy } from "../broker/why/reason.ts";
 import { SLOW_TASK_RULES } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
@@ -116,11 +115,11 @@ async function lateFinding(
   if (!reason || reason.code === "no-space") return undefined;
   const rule = SLOW_TASK_RULES[code];
   const isSilent = reason.code === "worker-silent";
-  const needsRestart = code === "running" && spec.ownWorker && !isSilent;
-  const cancels = rule.cancels && !isSilent && !needsRestart;
-  const cancel = cancels ? await cancelAdvice(store, task) : undefined;
+  const adviceFor = code === "running" ? hangAdvice : cancelAdvice;
+  const stuck = rule.cancels && !isSilent ? await adviceFor(store, task) : undefined;
+  const cancels = stuck !== undefined && !stuck.instead;
   const isSeveral = lateTasks.length > 1;
-  const bulkCancel = cancel && isSeveral ? await cancelOfAll(store, lateTasks) : undefined;
+  const bulkCancel = cancels && isSeveral ? await cancelOfAll(store, lateTasks) : undefined;
   const oldest = `${isSeveral ? "the oldest " : ""}for ${ageText(now - since)}`;
   const tasksAre = countedWithVerb(lateTasks.length, `${spec.name} task`);
   const wait =
@@ -140,19 +139,17 @@ async function lateFinding(
       ...(spec.unique === undefined ? [] : ["Calls with the same unique key start no new task"]),
       // "It is running" becomes "Task t1 is running". Any other text follows "Task t1: ".
       withoutStep(reason).text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
-      ...(cancel?.cautions.slice(0, -1) ?? []),
+      ...(stuck?.cautions.slice(0, -1) ?? []),
     ],
     subject: { kind: "type", name: spec.name, count: lateTasks.length },
   };
-  const defaultRemedy =
-    reason.remedy && !needsRestart ? reason : (`etask tasks why ${id}` as const);
-  const advisedReason = withRemedy(reason, cancel?.remedy ?? defaultRemedy);
-  const stepOf = needsRestart ? OPERATING_STEPS.restartOwnWorker : rule.step;
-  const step = isSilent ? undefined : stepOf?.(cancel?.cautions.at(-1), !spec.ownWorker);
-  const ownAdvice =
-    cancel || needsRestart
-      ? advise(step, bulkCancel ?? advisedReason)
-      : adviceOfReason(advisedReason, step);
+  const defaultRemedy = reason.remedy ? reason : (`etask tasks why ${id}` as const);
+  const advisedReason = withRemedy(reason, stuck?.remedy ?? defaultRemedy);
+  const usualStep = isSilent ? undefined : rule.step?.(stuck?.cautions.at(-1), !spec.ownWorker);
+  const step = stuck?.instead ?? usualStep;
+  const ownAdvice = stuck
+    ? advise(step, bulkCancel ?? advisedReason)
+    : adviceOfReason(advisedReason, step);
   const runningTasks = code === "running" ? lateTasks : [];
   const explains = runningTasks.map((each): Trait[] => [`stalled behind ${each.task.id}`]);
   // A wait for a signal or a snooze does not end when other tasks of its type move again.

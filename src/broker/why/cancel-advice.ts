@@ -3,21 +3,35 @@ import { readOutlines } from "../../task/read/outline.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
+import type { AdvisedStep } from "./advised-step.ts";
 import { CHANGES, type CheckedRemedy, type ReadOnlyCommand } from "./changes.ts";
+import { OPERATING_STEPS } from "./operating-steps.ts";
+
+/** What to do about a task that seems stuck. */
+export interface StuckAdvice {
+  /** What else the remedy would affect. The gravest is the last. */
+  readonly cautions: readonly string[];
+  readonly remedy: ReadOnlyCommand | CheckedRemedy;
+  /** The step to advise in place of a cancel. */
+  readonly instead?: AdvisedStep;
+}
+
+/**
+ * The advice for a running task that seems to hang: to cancel it, or with `ownWorker` to restart
+ * its worker, because a cancel fails such a job and rarely frees its slot.
+ */
+export async function hangAdvice(store: Store, task: StoredTask): Promise<StuckAdvice> {
+  if (!task.spec.ownWorker) return cancelAdvice(store, task);
+  const instead = OPERATING_STEPS.restartOwnWorker();
+  return { cautions: [], remedy: `etask tasks why ${task.id}`, instead };
+}
 
 /**
  * The advice to cancel a task that seems stuck, with cautions about the other tasks that this would
  * affect. If the task or an ancestor has undos, a cancel may run them, which cannot be taken back.
  * Then the remedy only shows that workflow's steps.
  */
-export async function cancelAdvice(
-  store: Store,
-  task: StoredTask,
-): Promise<{
-  /** The gravest is the last. */
-  readonly cautions: readonly string[];
-  readonly remedy: ReadOnlyCommand | CheckedRemedy;
-}> {
+export async function cancelAdvice(store: Store, task: StoredTask): Promise<StuckAdvice> {
   const { id, spec, state } = task;
   const ancestors = tasksAbove(spec);
   const [parent] = ancestors;

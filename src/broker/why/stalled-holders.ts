@@ -8,10 +8,8 @@ import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
-import type { StoredTask } from "../../task/read/task-reader.ts";
 import { readTimesByType } from "../../task/read/usual-times.ts";
-import { cancelAdvice } from "./cancel-advice.ts";
-import { OPERATING_STEPS } from "./operating-steps.ts";
+import { hangAdvice } from "./cancel-advice.ts";
 import {
   stalled,
   type WhyReason,
@@ -77,23 +75,13 @@ async function stalledIfAllHang(
   });
   if (!hung[0] || hung.includes(undefined)) return reason;
   const { id } = hung[0];
-  const { step, details, remedy } = await adviceForHolder(store, hung[0]);
+  const { cautions, remedy, instead } = await hangAdvice(store, hung[0]);
+  const step = instead ?? TASK_STEPS.cancelHolder(id, cautions.at(-1));
   const others = holders.length === 1 ? "has" : `and ${holders.length - 1} more have`;
   const evidence = `Task ${id} ${others} been running for ${ageText(youngestMs)}`;
   const facts = stalled(withoutHigherLimit(reason, remedy), evidence);
-  const explained = withStep(withDetails(facts, details), step);
+  const explained = withStep(withDetails(facts, cautions.slice(0, -1)), step);
   return { ...explained, subject: { kind: "task", name: id } };
-}
-
-async function adviceForHolder(store: Store, task: StoredTask) {
-  const { id, spec } = task;
-  if (spec.ownWorker) {
-    const remedy = `etask tasks why ${id}` as const;
-    return { step: OPERATING_STEPS.restartOwnWorker(), details: [], remedy };
-  }
-  const { cautions, remedy } = await cancelAdvice(store, task);
-  const step = TASK_STEPS.cancelHolder(id, cautions.at(-1));
-  return { step, details: cautions.slice(0, -1), remedy };
 }
 
 /** Replaces the remedy, and drops the offer of a higher limit, for cases where that is unsafe. */
