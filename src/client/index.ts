@@ -44,7 +44,7 @@ import {
 } from "./followed-stream.ts";
 import { logCursorOf } from "./log-cursor.ts";
 import type { NodeList, NodeQuery } from "./node-answer.ts";
-import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
+import type { FailedCount, NameList, Overview, PurgeCount, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer, UndosAnswer } from "./tree-answer.ts";
 
 export type { QueueLoad } from "../broker/queues/queue-view.ts";
@@ -92,6 +92,7 @@ export interface DashboardAnswers {
   ];
   readonly failed: readonly [query: AtQuery, answer: FailedCount];
   readonly queues: readonly [query: AtQuery, answer: QueueList];
+  readonly purge: readonly [query: AtQuery & { readonly name: string }, answer: PurgeCount];
   readonly limits: readonly [query: AtQuery, answer: LimitList];
   readonly limit: readonly [query: AtQuery & { readonly name: string }, answer: LimitAnswer];
   readonly schedules: readonly [query: AtQuery, answer: ScheduleList];

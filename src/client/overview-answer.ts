@@ -113,6 +113,13 @@ export interface QueueList extends ShownMoment {
   readonly total?: Pick<QueueView, "scheduled" | "scheduledExact" | "failed" | "failedExact">;
 }
 
+/** The tasks that a purge of a queue would remove, with this `revision` as its `asOf`. */
+export interface PurgeCount extends ShownMoment {
+  readonly count: number;
+  /** False if the queue is too long to read; `count` is an upper bound then. */
+  readonly exact: boolean;
+}
+
 /** The names that a user can choose from; `kinds` are the names of task types. */
 export interface NameList extends ShownMoment {
   readonly kinds: readonly string[];

@@ -111,15 +111,20 @@ function QueueFacts({
   );
 }
 
+const LEFT_BY_PURGE = "Workflows in progress, their steps, and onFailed hooks";
+
 /** Asks with a count, and removes only the tasks that waited when it was taken. */
 async function purge(queue: string): Promise<void> {
-  const { rows, revision: asOf } = await ask("queues", {});
-  const waiting = rows.find((row) => row.queue === queue)?.waiting ?? 0;
-  const noun = waiting === 1 ? "task" : "tasks";
-  const title = `Remove ${waiting.toLocaleString("en")} waiting ${noun}?`;
+  const { count, exact, revision: asOf } = await ask("purge", { name: queue });
+  if (count === 0) {
+    notice.value = { text: `Nothing to remove. ${LEFT_BY_PURGE} stay.` };
+    return;
+  }
+  const number = `${exact ? "" : "up to "}${count.toLocaleString("en")}`;
+  const title = `Remove ${number} waiting ${count === 1 ? "task" : "tasks"}?`;
   const text =
-    "They are permanently removed and will not run. Workflows in progress, their steps, and " +
-    "tasks that arrive meanwhile stay.";
+    `They are permanently removed and will not run. ${LEFT_BY_PURGE} stay, and so do ` +
+    "tasks that arrive meanwhile.";
   const sure = await confirm({ title, text, yes: "Remove them", typed: queue });
   if (sure !== undefined) await act({ action: "purge", queue, asOf }, "purged");
 }

@@ -29,6 +29,7 @@ import { changeTask } from "../../task/changes/change.ts";
 import { uniqueDeletes } from "../../task/define/claim.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
+import { taskNameOfHook } from "../../task/keys/hook-names.ts";
 import { dueRange, dueTime, taskKey } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
@@ -37,7 +38,7 @@ import { currentState, isWorkflowOrStep } from "../../task/records/current.ts";
 import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { expectedEntry } from "../../task/records/index-entries.ts";
 import { positionOf } from "../../task/records/position.ts";
-import type { SpecRecord } from "../../task/records/records.ts";
+import type { ReadyRecord, SpecRecord } from "../../task/records/records.ts";
 import { removePart } from "../../task/removal/remove-part.ts";
 
 /** Tasks per page: as many as a few commits hold. */
@@ -74,7 +75,7 @@ export async function purgeQueue(
     range: readyRange(queue),
     waitingIn: (entry) => {
       const ready = readOr(entry, decodeReady);
-      if (ready && (isWorkflowOrStep(ready, ready) || ready.spec?.hookOf)) return undefined;
+      if (ready && staysInPurge(ready)) return undefined;
       // The entry has `attempt` only if the task has a state record, and so is not fresh.
       const fresh = ready?.attempt === undefined ? ready?.spec : undefined;
       return ready && { id: ready.id, part: fresh && removeFreshPart(entry, fresh) };
@@ -102,6 +103,11 @@ export async function purgeQueue(
     fits: (task) => waitsIn(queue, task),
   });
   return removed;
+}
+
+/** Whether a purge leaves the task of this entry. An entry may lack the spec, but not the name. */
+export function staysInPurge(ready: ReadyRecord): boolean {
+  return isWorkflowOrStep(ready, ready) || taskNameOfHook(ready.name) !== undefined;
 }
 
 interface IndexedTask {

@@ -1,5 +1,6 @@
 /**
- * Adds the numbers of scheduled and failed tasks to the views of queues.
+ * Adds the numbers of scheduled and failed tasks to the views of queues, and counts what a purge
+ * would remove.
  *
  * No counters are stored, so the tasks are counted from two indexes: that of failed tasks, which is
  * sorted by queue, and that of scheduled tasks (`due`), which is sorted by time and mixes all
@@ -8,8 +9,8 @@
 
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, pagesOf } from "../../store/range.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import { afterKey, countIn, pagesOf } from "../../store/range.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   dueRange,
   failedRange,
@@ -17,10 +18,12 @@ import {
   parseFailedKey,
   taskRange,
 } from "../../task/keys/keyspace.ts";
+import { readyRange } from "../../task/keys/ready-keys.ts";
 import { MINUTES_AHEAD } from "../../task/read/scheduled-sample.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
-import { decodeDue } from "../../task/records/decode.ts";
+import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
+import { staysInPurge } from "./purge.ts";
 
 /** Most scheduled tasks that are counted in the whole store, and most failed tasks per queue. */
 const ENTRIES_MAX = 10_000;
@@ -88,6 +91,26 @@ export async function readCounts(
       failedExact: failed.isWhole,
     },
   };
+}
+
+/**
+ * Counts the waiting tasks that a purge from the revision `begin` would remove. It reads one page.
+ * Tasks beyond that are all counted, so that a count that is not `exact` is an upper bound.
+ */
+export async function countPurged(
+  store: Store,
+  queue: string,
+  begin: Revision,
+): Promise<{ readonly count: number; readonly exact: boolean }> {
+  const range = readyRange(queue);
+  const { entries, more } = await new PageReader(store).range(range);
+  const removed = entries.filter((entry) => {
+    const ready = entry.modRevision <= begin ? readOr(entry, decodeReady) : undefined;
+    return ready !== undefined && !staysInPurge(ready);
+  });
+  const last = more ? entries.at(-1) : undefined;
+  const unread = last ? await countIn(store, { start: afterKey(last.key), end: range.end }) : 0;
+  return { count: removed.length + unread, exact: !more };
 }
 
 function sumOf(counts: ReadonlyMap<string, number>): number {

@@ -3,16 +3,23 @@
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { hasNodes } from "../../broker/nodes/list.ts";
-import { readCounts } from "../../broker/queues/queue-counts.ts";
+import { countPurged, readCounts } from "../../broker/queues/queue-counts.ts";
 import { listQueues, type QueueLoad } from "../../broker/queues/queue-view.ts";
 import { viewWorkers } from "../../broker/queues/worker-view.ts";
 import { viewHeldWork } from "../../broker/why/why-queue.ts";
 import type { HealthAnswer } from "../../client/contract.ts";
-import type { FailedCount, NameList, Overview, QueueList } from "../../client/overview-answer.ts";
+import type {
+  FailedCount,
+  NameList,
+  Overview,
+  PurgeCount,
+  QueueList,
+} from "../../client/overview-answer.ts";
 import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { countIn } from "../../store/range.ts";
 import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
+import { requireQueue } from "../../task/keys/names.ts";
 import { readTimesByType } from "../../task/read/usual-times.ts";
 import { slotsInUse } from "../slots.ts";
 import { concernsOf } from "./concerns.ts";
@@ -70,6 +77,16 @@ export const QUEUES: View = {
     const { ofQueue, total } = await readCounts(deps.store, deps.now, COUNTED_MAX);
     const rows = queues.map((load) => ({ ...load, ...ofQueue(load.queue) }));
     return { rows: asSent(rows), total, ...momentOf(deps) } satisfies QueueList;
+  },
+};
+
+/** `GET api/purge`: how many tasks a purge of a queue would remove. */
+const PURGE: View = {
+  right: "read",
+  read: async (deps) => {
+    const queue = requireQueue(deps.query.get("name") ?? "");
+    const counted = await countPurged(deps.store, queue, deps.revision);
+    return { ...counted, ...momentOf(deps) } satisfies PurgeCount;
   },
 };
 
@@ -140,6 +157,7 @@ export const VIEWS: Readonly<Record<string, View>> = {
   errors: ERRORS,
   failed: FAILED,
   queues: QUEUES,
+  purge: PURGE,
   limits: LIMITS,
   limit: LIMIT,
   schedules: SCHEDULES,

@@ -67,6 +67,32 @@ test("a purge leaves out what arrives while its question is open", async () => {
   expect(await idsIn(served.app, "pending")).toEqual(["c"]);
 });
 
+test("a purge's question does not count the steps that it leaves", async () => {
+  const mail = defineMail();
+  const flow = defineTask({
+    name: "flow",
+    queue: "flows",
+    run: (_: undefined, ctx) => ctx.run(mail, "step"),
+  });
+  await using served = await serveDashboard([mail, flow]);
+  const { app } = served;
+  await using worker = app.createWorker({ queues: ["flows"] });
+  await worker.start();
+  await Promise.all([flow.delay(undefined), mail.delay("a", { id: "a" })]);
+  const waiting = async () => (await app.queues.get("default")).waiting;
+  await expect.poll(waiting).toBe(2);
+  await using watched = await openPage(browser, `${served.url}#/queue/default`);
+  const { page } = watched;
+  await choose(page, "Purge");
+  const dialog = page.getByRole("dialog", { name: "Remove 1 waiting task?" });
+  await dialog.getByLabel("Type default to confirm").fill("default");
+  await button(dialog, "Remove them").click();
+  await page.getByText("purged").waitFor();
+  expect([await app.tasks.get("a"), await waiting()]).toEqual([undefined, 1]);
+  await choose(page, "Purge");
+  await page.getByText("Nothing to remove.").waitFor();
+});
+
 test("a search stays on the way to a group's tasks, and to another tab", async () => {
   const mail = defineMail();
   await using served = await serveDashboard([mail]);

@@ -47,6 +47,32 @@ test.each<Act>([
   expect(await served.idsOf({ tab: "waiting", queue: "default" })).toEqual(["due", "new"]);
 });
 
+test("dashboard: the count of a purge omits hooks, and is a bound for a long queue", async () => {
+  const call = defineTask({
+    name: "call",
+    run: async (_: string): Promise<void> => {
+      await app.queues.pause("default");
+      throw new Error("down");
+    },
+    onFailed: () => {},
+  });
+  await using served = await serveDashboard([call]);
+  const { app } = served;
+  const client = createClient({ url: served.url });
+  // The queue's index has no copy of a spec of this size.
+  const large = "x".repeat(20_000);
+  await failAll(app, [await call.delay(large)]);
+  const { items } = await app.tasks.list({ state: "pending" });
+  expect(items.map(({ name }) => name)).toEqual(["etask.onFailed.call"]);
+  await call.delayMany(["", large]);
+  expect(await client.get("purge", { name: "default" })).toMatchObject({ count: 2, exact: true });
+  await call.delayMany(Array.from({ length: 1_000 }, () => ""));
+  const { count, exact, revision: asOf } = await client.get("purge", { name: "default" });
+  expect([count >= 1_002, exact]).toEqual([true, false]);
+  await client.act({ action: "purge", queue: "default", asOf });
+  expect((await app.tasks.list({ state: "pending" })).items).toMatchObject([{ id: items[0]?.id }]);
+});
+
 test("dashboard: a task that has changed since asOf is covered if it matched then", async () => {
   await using served = await serveCalls();
   await served.call.delay(DOWN, { id: "counted", in: "1h" });

@@ -89,6 +89,7 @@ const QUERIES: Readonly<Record<string, readonly string[]>> = {
   ...{ health: [""], errors: ["", "?text=secret-message"], limit: ["?name=none"] },
   ...{ task: byId, tree: byId, step: byId, log: byId, streams: byId, history: byId },
   undos: byId,
+  purge: ["?name=default"],
   payload: byId.flatMap((id) => [`${id}&part=input`, `${id}&part=result`]),
   ...{ names: [""], failed: [""], node: ["?name=none"], nodes: [""] },
   tasks: [
