@@ -19,6 +19,7 @@ import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readNamed } from "../task/read/task-reader.ts";
 import { decodeBlocked } from "../task/records/process-records.ts";
 import {
+  type AdviceFields,
   advise,
   type CheckContext,
   type Finding,
@@ -37,12 +38,8 @@ export function workerFinding(
   ofTasks: readonly Finding[] = [],
 ): Finding {
   const working = workers.filter(({ concurrency }) => concurrency > 0);
-  if (working.length === 0) {
-    const advice = ofTasks.some(({ reason }) => reason?.needsOwnWorker)
-      ? ownWorkerAdvice()
-      : advise(OPERATING_STEPS.startWorker(), template("etask worker --app FILE"));
-    return warning("workers-missing", "no worker is running", advice);
-  }
+  if (working.length === 0)
+    return warning("workers-missing", "no worker is running", startAdvice(ofTasks));
   const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(locationText);
   if (stuck.length > 0) {
     const text = "handlers are still running after their attempts ended, and hold worker slots on";
@@ -51,6 +48,14 @@ export function workerFinding(
   }
   const hosts = new Set(working.map(({ host }) => host)).size;
   return ok("workers", `${counted(working.length, "live worker")} on ${counted(hosts, "host")}`);
+}
+
+/** Only tasks that wait for a worker show which kind of worker is missing. */
+function startAdvice(ofTasks: readonly Finding[]): AdviceFields {
+  if (ofTasks.some(({ reason }) => reason?.needsOwnWorker)) return ownWorkerAdvice();
+  const isKnown = ofTasks.some(({ code }) => code === "no-worker");
+  const step = isKnown ? OPERATING_STEPS.startWorker : OPERATING_STEPS.startEitherWorker;
+  return advise(step(), template("etask worker --app FILE"));
 }
 
 /** Reports workers that keep their leases and tasks although their event loops are blocked. */

@@ -83,7 +83,7 @@ export const ALERTS: readonly Alert[] = [
     lasting: "2m",
     severity: "critical",
     summary: "Tasks are waiting in queue {{ $labels.queue }}, but no worker serves it.",
-    remedy: "Start one: etask worker --app FILE --queue {{ $labels.queue }}",
+    remedy: "Start the program that has its worker. To see which kind it needs: etask doctor",
   },
   {
     name: "EtaskStoreNearlyFull",

@@ -35,6 +35,9 @@ export const OPERATING_STEPS = {
 
   // Workers and releases.
   startWorker: (): AdvisedStep => advisedStep("Start a worker"),
+  /** Where no task shows whether it has `ownWorker`. */
+  startEitherWorker: (): AdvisedStep =>
+    advisedStep("Start the application's own program if that has the worker, or else etask's"),
   deployTaskType: (): AdvisedStep => advisedStep("Start a worker whose app has this task type"),
   startLastRelease: (known: readonly QueueRelease[]): AdvisedStep =>
     advisedStep("Start a worker for each queue that has none", { caution: releaseCaution(known) }),

@@ -59,6 +59,7 @@ async function beatFinding({ world }: Stage) {
 
 export const WORKER_STEPS: OperatingCases<
   | "startWorker"
+  | "startEitherWorker"
   | "deployTaskType"
   | "startOwnWorker"
   | "startBothWorkers"
@@ -83,6 +84,22 @@ export const WORKER_STEPS: OperatingCases<
       await deploy(stage, [reportOf(stage)]);
       await stage.skip("1s");
       expect(stage.effects).toEqual(["report"]);
+    },
+  },
+
+  startEitherWorker: {
+    async "no worker runs, and no task is ready"(stage, step) {
+      const app = await stage.world.app([]);
+      await stage.world.drive(app.tasks.enqueue("report", undefined, { in: "20s" }));
+      await advised(stage, "workers-missing", step());
+      await deploy(stage, [reportOf(stage)]);
+      await stage.skip("30s");
+      await expectGone(stage, "workers-missing");
+      expect(stage.effects).toEqual(["report"]);
+    },
+    "no Worker runs, and no job is ready": {
+      file: "test/features/bullmq/advice.test.ts",
+      title: "bullmq: with no job ready, doctor names the application's program",
     },
   },
 

@@ -47,6 +47,18 @@ test("bullmq: jobs without a Worker need the application's program", async () =>
   expect(await stateAfter(shop, id)).toBe("succeeded");
 });
 
+test("bullmq: with no job ready, doctor names the application's program", async () => {
+  const shop = await openShop();
+  const id = await shop.add("reminder", { delay: 60_000 });
+  const advice = await allAdvice(shop, id);
+  expect(advice).toContain(OPERATING_STEPS.startEitherWorker().hint);
+  expect(advice).not.toContain("Start a worker: etask worker");
+  await shop.work(async () => {});
+  await shop.world.clock.advance("1m");
+  expect(await stateAfter(shop, id)).toBe("succeeded");
+  expect(await allAdvice(shop, id)).not.toContain("workers-missing");
+});
+
 test("bullmq: another worker in the app of a Queue leaves its jobs alone", async () => {
   const shop = await openShop();
   const { world, app } = shop;
