@@ -147,6 +147,26 @@ test("bullmq: a hung job runs again after a restart, and no advice cancels it", 
   for (const id of ids) expect(await stateAfter(shop, id)).toBe("succeeded");
 });
 
+test.each([undefined, "1m"] as const)(
+  "bullmq: after a long job, a hang with warnAfter %s",
+  async (warnAfter) => {
+    const shop = await openShop();
+    const { clock } = shop.world;
+    const hang = () => new Promise(() => {});
+    const msOf = (name: string) => (name === "report" ? 240_000 : 300);
+    await shop.work(({ name }) => (name === "hang" ? hang() : clock.sleep(msOf(name))));
+    for (let count = 0; count < 10; count += 1) await shop.add("thumbnail");
+    await shop.add("report", { warnAfter: "10m" });
+    await clock.advance("6m");
+    await shop.add("hang", { warnAfter });
+    // Without warnAfter, it looks like another report for four times as long as that took.
+    await clock.advance("2m");
+    expect(shop.posts.join().includes(RESTART)).toBe(warnAfter !== undefined);
+    await clock.advance("15m");
+    expect(shop.posts.join()).toContain(RESTART);
+  },
+);
+
 test("bullmq: a Worker that starts before that of a scheduler does not warn", async () => {
   const shop = await openShop();
   const reports = new Queue("reports", { app: shop.app });
