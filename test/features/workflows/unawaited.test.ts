@@ -29,6 +29,7 @@ test("unawaited: a step that has failed still fails the workflow", async () => {
 });
 
 const forgetful: Code = async ({ step }) => ["a", "b"].forEach(async (it) => await step(it));
+const quickIo: Code = () => new Promise((resolve) => process.nextTick(resolve));
 
 test.each<[string, Code]>([
   ["forEach with steps", forgetful],
@@ -36,6 +37,8 @@ test.each<[string, Code]>([
   ["a map without await", async ({ map }) => void map("a")],
   ["a step with only a catch", async ({ step }) => void step("a").catch(() => {})],
   ["forEach after I/O", inOrder((kit) => kit.io(100), forgetful)],
+  ["forEach before quick I/O", inOrder(forgetful, quickIo)],
+  ["forEach between I/O", inOrder((kit) => kit.io(100), forgetful, quickIo)],
   ["again()", async ({ step }) => [step("a").catch(() => {}), again(undefined)][1]],
 ])("unawaited: %s pauses the workflow until a deploy awaits it", async (_, notify) => {
   const paid =
@@ -54,12 +57,21 @@ test.each<[string, Code]>([
   expect(order.done).toEqual(["charge", "a", "b"]);
 });
 
-test("unawaited: a read of a map's results does not hide a forEach before it", async () => {
-  await using order = await deployed(async (kit) => {
-    const results = await kit.ctx.map(kit.work, ["pack"]);
-    await forgetful(kit);
-    await results.toArray();
-  });
+test.each<[string, Code]>([
+  [
+    "a read of a map's results",
+    async (kit) => {
+      const results = await kit.ctx.map(kit.work, ["pack"]);
+      await forgetful(kit);
+      await results.toArray();
+    },
+  ],
+  [
+    "a race's loser that continues",
+    inOrder(({ ctx, step, io }) => ctx.race([step("pay"), io(60_000)]), forgetful),
+  ],
+])("unawaited: %s does not hide a forEach", async (_, code) => {
+  await using order = await deployed(code);
   const text = expect.stringContaining("awaiting the step a");
   expect(await order.why()).toMatchObject({ code: "replay-failed", text });
 });
