@@ -118,6 +118,26 @@ test.each([
   expect((await handle.state()).state).toBe(state);
 });
 
+test("an overtaken suspect is spared if its process only loses its leases", async () => {
+  await using world = createWorld();
+  const suspect = defineHeldTask<number>("suspect", { queue: "a" });
+  const fresh = defineHeldTask<number>("fresh", { queue: "b" });
+  const tasks = [suspect.task, fresh.task];
+  const producer = await world.app(tasks, { beat: false });
+  const handle = await producer.tasks.enqueue("suspect", 1);
+  await loseTwice(world, tasks);
+  const { workers } = await startProcess(world, tasks, ["a", "b"]);
+  const ids = workers.map(({ id }) => id);
+  await producer.tasks.enqueue("fresh", 1);
+  await world.until(() => fresh.calls.length === 1);
+  await Promise.all(ids.map((id) => dropSessions(world, id)));
+  await world.clock.advance(1_000);
+  for (const { end } of suspect.calls.slice(0, 3)) end.resolve("too late");
+  await world.clock.advance(20_000);
+  expect((await handle.state()).state).toBe("running");
+  expect((await world.store.range(inFlightRange(ids[0]))).entries).toEqual([]);
+});
+
 test("a probation holds the other workers of its process for its time, and no other process", async () => {
   await using world = createWorld();
   const suspect = defineHeldTask<number>("suspect", { queue: "a" });
