@@ -46,6 +46,16 @@ async function startRescuer(world: World) {
   await world.drive(app.createWorker({ queues: ["other"] }).start());
 }
 
+/** A task in queue `a` that is to become a suspect, and a task type for queue `b`. */
+async function enqueueSuspect(world: World) {
+  const suspect = defineHeldTask<number>("suspect", { queue: "a" });
+  const fresh = defineHeldTask<number>("fresh", { queue: "b" });
+  const tasks = [suspect.task, fresh.task];
+  const producer = await world.app(tasks, { beat: false });
+  const handle = await producer.tasks.enqueue("suspect", 1);
+  return { suspect, fresh, tasks, producer, handle };
+}
+
 const ORDERS = {
   "the healthy task": () => false,
   "the poison": () => true,
@@ -100,11 +110,7 @@ test.each([
   ["starts nothing", false, "failed"],
 ] as const)("a suspect is lost, and a late worker %s", async (_what, hasTask, state) => {
   await using world = createWorld();
-  const suspect = defineHeldTask<number>("suspect", { queue: "a" });
-  const fresh = defineHeldTask<number>("fresh", { queue: "b" });
-  const tasks = [suspect.task, fresh.task];
-  const producer = await world.app(tasks, { beat: false });
-  const handle = await producer.tasks.enqueue("suspect", 1);
+  const { suspect, fresh, tasks, handle } = await enqueueSuspect(world);
   await startRescuer(world);
   await loseTwice(world, tasks);
   const { kill } = await startProcess(world, tasks, ["a", "b"], 30_000);
@@ -120,11 +126,7 @@ test.each([
 
 test("an overtaken suspect is spared if its process only loses its leases", async () => {
   await using world = createWorld();
-  const suspect = defineHeldTask<number>("suspect", { queue: "a" });
-  const fresh = defineHeldTask<number>("fresh", { queue: "b" });
-  const tasks = [suspect.task, fresh.task];
-  const producer = await world.app(tasks, { beat: false });
-  const handle = await producer.tasks.enqueue("suspect", 1);
+  const { suspect, fresh, tasks, producer, handle } = await enqueueSuspect(world);
   await loseTwice(world, tasks);
   const { workers } = await startProcess(world, tasks, ["a", "b"]);
   const ids = workers.map(({ id }) => id);
