@@ -22,8 +22,10 @@ test("from BullMQ: the programs print what they promise, and the command shows i
 });
 
 test("from BullMQ: the first program prints the same on BullMQ", async () => {
+  // BullMQ waits for ever if the job ends just before QueueEvents first reads the stream's end.
   const program = blockWith("// mail.ts")
     .replace("etask/bullmq", "bullmq")
+    .replace(/new QueueEvents\("mail", \{/, '$& lastEventId: "0",')
     .replace("6379", `${await startRedis()}`);
   expect(await run(evaluating(program), {})).toBe("sent to ada\n");
 });
