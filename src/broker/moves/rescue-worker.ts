@@ -46,7 +46,7 @@ import type { Adopter } from "./adopt.ts";
 import { freeDeadWorkersPermits } from "./permits.ts";
 import { deleteInFlightPart, type RescueScope } from "./rescue.ts";
 import { RescueGrace } from "./rescue-grace.ts";
-import type { WorkerEnd } from "./suspects.ts";
+import type { Beside, WorkerEnd } from "./suspects.ts";
 import { type Rescue, TaskRescue } from "./task-rescue.ts";
 
 const TASKS_AT_ONCE = 200;
@@ -196,7 +196,6 @@ function workerEndOf(worker: string, lists: InFlightList[], wasRestored: boolean
   const crashList = listAt(unhandledErrorKey(worker));
   const batches = lists.filter((list) => list.ids.length > 0 && list !== crashList);
   const last = batches.at(-1);
-  const overtakenBatch = listAt(overtakenKey(worker))?.batch;
   return {
     wasStopping: wasRestored || listAt(stoppingKey(worker)) !== undefined,
     hasExited: listAt(exitedKey(worker)) !== undefined,
@@ -204,8 +203,19 @@ function workerEndOf(worker: string, lists: InFlightList[], wasRestored: boolean
     taskCount: new Set(batches.flatMap(({ ids }) => ids)).size,
     lastBatch: last?.ids ?? [],
     beside: last?.beside,
-    wasOvertaken: !!last && !!overtakenBatch && last.key <= inFlightKey(worker, overtakenBatch),
+    overtakenBy: last && overtakerOf(worker, last, listAt(overtakenKey(worker))),
   };
+}
+
+/** What other workers took after a batch. The record tells that only of the batch that it names. */
+function overtakerOf(
+  worker: string,
+  { key }: InFlightList,
+  record: InFlightRecord | undefined,
+): Beside | undefined {
+  const recordedKey = record?.batch ? inFlightKey(worker, record.batch) : "";
+  if (key > recordedKey) return undefined;
+  return key === recordedKey && record?.beside === "tasks" ? "tasks" : "suspects";
 }
 
 async function deleteLists(

@@ -47,7 +47,7 @@ import { cancelFacts } from "./cancel-facts.ts";
 import { cancelRequestDeletes } from "./finish.ts";
 import { movePart } from "./move.ts";
 import type { ParentSnapshot } from "./parent-update.ts";
-import { blameFor, type WorkerEnd } from "./suspects.ts";
+import { type Beside, blameFor, type WorkerEnd } from "./suspects.ts";
 import { attemptWrite } from "./wait-again.ts";
 
 /** How long the loss of a worker counts against the tasks that it ran. */
@@ -183,9 +183,13 @@ export function exitedPart(worker: string, alive: Guard): Part {
   return { guards: [alive], writes: [put(exitedKey(worker), encodeRecord(EMPTY_IN_FLIGHT_LIST))] };
 }
 
-/** Records that another worker of the process takes a task after this worker's `batch`. */
-export function overtakenPart(worker: string, batch: number, alive: Guard): Part {
-  const record = encodeRecord({ ...EMPTY_IN_FLIGHT_LIST, batch });
+/** Records what another worker of the process takes after this worker's `batch`. */
+export function overtakenPart(
+  worker: string,
+  { batch, by }: { readonly batch: number; readonly by: Beside },
+  alive: Guard,
+): Part {
+  const record = encodeRecord({ ...EMPTY_IN_FLIGHT_LIST, batch, beside: by });
   return { guards: [alive], writes: [put(overtakenKey(worker), record)] };
 }
 

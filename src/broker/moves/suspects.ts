@@ -10,8 +10,9 @@
  * For example, tasks A and B are lost together twice, and become suspects. Each then starts alone.
  * B succeeds. A is lost a third time, as the only task of its worker, and fails.
  *
- * What dies is a process, which may have several workers. So "the only task" and "started last"
- * count the tasks of all of them, as far as the dead worker has recorded those (`probation.ts`).
+ * What dies is a process, which may have several workers. So "the only task" counts the tasks of
+ * all of them, and "started last" their suspects, as far as the dead worker has recorded those
+ * (`probation.ts`).
  *
  * A task that ends an attempt itself is no longer a suspect ({@link clearedCounts}).
  */
@@ -32,11 +33,15 @@ const STARTED_LAST_MAX = 3;
 /** A group of new suspects may fill this fraction (1/32) of a worker's slots. */
 const GROUPS = 32;
 
-/** How long a new suspect runs alone, and the most to which that time grows. */
+/** How long a new suspect runs alone. */
 const ALONE_MS = 10_000;
-const ALONE_MS_MAX = 160_000;
+/** The most to which that time grows. */
+export const ALONE_MS_MAX = 160_000;
 
-/** What the other workers of a process held when one of them took a suspect. */
+/**
+ * What the other workers of a process held when one of them took a suspect, or took later. A held
+ * suspect that has survived the longest probation counts as an ordinary task.
+ */
 export type Beside = "tasks" | "suspects";
 
 /** How a dead worker ended, and the tasks that it held. */
@@ -56,8 +61,8 @@ export interface WorkerEnd {
   readonly lastBatch: readonly string[];
   /** The {@link Beside} of that batch, or a value of a newer version. */
   readonly beside?: string | undefined;
-  /** After that batch, another worker of its process has begun to take a task. */
-  readonly wasOvertaken?: boolean;
+  /** What other workers of its process have begun to take after that batch. */
+  readonly overtakenBy?: Beside | undefined;
 }
 
 /** What counts against a task. Its state stores these numbers as `lost` and `accused`. */
@@ -71,7 +76,7 @@ interface Blame {
 export function blameFor(
   id: string,
   before: Blame,
-  { wasStopping, hasExited, crash, taskCount, lastBatch, beside, wasOvertaken }: WorkerEnd,
+  { wasStopping, hasExited, crash, taskCount, lastBatch, beside, overtakenBy }: WorkerEnd,
 ): Blame & { readonly mustFail: boolean } {
   const hasOtherCause = wasStopping || (crash !== undefined && crash.taskId !== id);
   if (hasOtherCause) return { ...before, mustFail: false };
@@ -84,14 +89,14 @@ export function blameFor(
   const wasSuspect = before.losses >= SUSPECT_FROM;
   // A task that kills its process quickly is the last that the worker starts.
   const wasLastInWorker = lastBatch.length === 1 && lastBatch[0] === id;
-  const wasStartedLast = wasSuspect && wasLastInWorker && !wasOvertaken;
+  // Ordinary tasks go on in the other workers, and would leave no suspect the last.
+  const wasStartedLast = wasSuspect && wasLastInWorker && overtakenBy !== "suspects";
   const timesStartedLast = wasStartedLast ? before.timesStartedLast + 1 : 0;
-  const isOnlyCause = (taskCount === 1 && !beside && !wasOvertaken) || crash !== undefined;
+  const isOnlyCause = (taskCount === 1 && !beside && !overtakenBy) || crash !== undefined;
   // One worker lets its suspects take turns at being last (`startedTogether`). Several may start
   // theirs in the same order each time, so being last counts only once the suspects before it have
   // had the longest probation in which to kill the process.
-  const isOrderTelling = beside !== "suspects" || aloneMs({ lost: before.losses }) === ALONE_MS_MAX;
-  const wasLastTooOften = isOrderTelling && timesStartedLast >= STARTED_LAST_MAX;
+  const wasLastTooOften = beside !== "suspects" && timesStartedLast >= STARTED_LAST_MAX;
   const hasReachedMax = wasLastTooOften || losses >= LOST_WORKERS_MAX;
   return { losses, timesStartedLast, mustFail: (wasSuspect && isOnlyCause) || hasReachedMax };
 }
@@ -102,7 +107,7 @@ export function isSuspect(counts: Partial<Counts>): boolean {
 }
 
 /**
- * How long a process starts nothing else after a suspect (`worker/take/probation.ts`). The time
+ * How long a worker starts nothing else after a suspect (`worker/take/probation.ts`). The time
  * doubles with each loss, for tasks that take longer to kill their process.
  */
 export function aloneMs(counts: Partial<Counts>): number {

@@ -8,6 +8,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { counted } from "../../base/text/counted.ts";
+import { isSuspect } from "../../broker/moves/suspects.ts";
 import { isPreemptible, isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { SpaceGauge } from "../../broker/space/space-gauge.ts";
 import { stageOfTake } from "../../broker/space/stages.ts";
@@ -15,6 +16,7 @@ import type { Registry } from "../../task/define/registry.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import type { ObstacleCode } from "../../task/records/process-records.ts";
+import type { ReadyRecord } from "../../task/records/records.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts";
 import type { RetryHandoff } from "./arbiter/retry-handoff.ts";
 import type { EndedTrees } from "./ended-trees.ts";
@@ -102,6 +104,9 @@ export function obstacleTo(
   const general = workerObstacle(task, here) ?? queueObstacle(queue, here);
   if (general) return general;
   if (isTooLate(task, here.runtime.clock.now())) return OBSOLETE;
+  const { suspectOfOther } = here.probation;
+  if (suspectOfOther && isSuspect(task.record))
+    return besideSuspect(suspectOfOther, "suspected task");
   if (isHeldAsNew(task, here)) return NO_SPACE;
   if (idle && !here.hasHeadroom()) return NO_IDLE_HOST;
   return slotObstacle(task, here, tally) ?? strictRetryObstacle(task, here);
@@ -127,7 +132,7 @@ export function workerObstacle(task: ReadyEntry, worker: CanRunDeps): StartObsta
 /** What keeps all tasks of a queue from starting now, even those that would join a batch. */
 export function queueObstacle(queue: string, here: StartDeps): StartObstacle | undefined {
   const { suspect } = here.probation;
-  if (suspect) return besideSuspect(suspect);
+  if (suspect) return besideSuspect(suspect, "task");
   if (here.settings.of(queue).record.paused) return PAUSED;
   if (!here.space.allows("continue")) return NO_SPACE;
   return here.strictTakes.has(queue) ? TAKING : undefined;
@@ -211,9 +216,9 @@ function slotObstacle(
   return idle && slots.free - tally.slots <= spare ? SPARE_SLOT : undefined;
 }
 
-function besideSuspect(suspect: NonNullable<Probation["suspect"]>): StartObstacle {
+function besideSuspect(suspect: ReadyRecord, held: "task" | "suspected task"): StartObstacle {
   const what = `task ${suspect.id}, which was lost with ${counted(lossesOf(suspect), "worker")}`;
-  return obstacle("beside-suspect", () => `starts no other task alongside ${what}`);
+  return obstacle("beside-suspect", () => `starts no other ${held} alongside ${what}`);
 }
 
 function obstacle(code: StartObstacle["code"], text: StartObstacle["text"]): StartObstacle {

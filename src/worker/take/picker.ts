@@ -16,6 +16,7 @@
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
 import { idlePrefix, isIdleOrder, priorityTextIn } from "../../task/keys/ready-keys.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
@@ -68,9 +69,10 @@ export interface Pressure {
 
 /**
  * What to do with the next task. `drop`: it has expired, or its workflow has ended.
- * `wait-for-slot`: skip its queue, and let no later task get a slot before it.
+ * `wait-for-slot`: skip its queue, and let no later task get a slot before it. `pass-over`: it
+ * keeps its place, but the tasks behind it may start.
  */
-type HeadAction = "pick" | "drop" | "skip-queue" | "wait-for-slot" | "stop";
+type HeadAction = "pick" | "drop" | "pass-over" | "skip-queue" | "wait-for-slot" | "stop";
 
 /** Picks the next tasks from all windows. */
 export class Picker {
@@ -119,6 +121,7 @@ export class Picker {
     let queues = openQueues();
     const picked = new Map<string, Picked>();
     const tasksMax = pickedMax(this.#deps.store);
+    const passedOver: (() => void)[] = [];
     let hasDropped = false;
     while (picked.size < tasksMax && (tally.slots < tally.slotsMax || tally.hasBatchSpace())) {
       const next = this.#nextOrClaimed(queues, claimers, tally);
@@ -142,6 +145,10 @@ export class Picker {
         hasDropped = true;
         continue;
       }
+      if (action === "pass-over") {
+        passedOver.unshift(() => window.putBack(entry));
+        continue;
+      }
       const undoCount = alternation && !joinsBatch(entry, tally) && alternation.count(entry);
       const putBack = () => {
         if (undoCount) undoCount();
@@ -157,6 +164,7 @@ export class Picker {
       tally.add(entry);
       if (!isOpen(queue)) queues = openQueues();
     }
+    for (const putBack of passedOver) putBack();
     // Dropping tasks may have emptied a window, and no take may follow that would refill it.
     if (hasDropped) for (const follower of followers) follower.refillSoon();
     return [...picked.values()];
@@ -179,6 +187,11 @@ export class Picker {
     if (code === "over") return "drop";
     if (head.position.idle && !withIdle) return "stop";
     if (code === undefined) return this.#isEligible(window, head, tally) ? "pick" : "skip-queue";
+    if (code === "beside-suspect") {
+      // A limit may order its tasks, and a pick would reserve its permits.
+      const isOrdered = isSubqueueKey(head.key) || isStrict(head.position.queue, this.#deps);
+      return isOrdered ? "skip-queue" : "pass-over";
+    }
     const isOfQueue = code === "queue-limit" || code === "elsewhere" || code === "no-space";
     return isOfQueue ? "skip-queue" : "wait-for-slot";
   }

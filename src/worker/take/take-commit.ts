@@ -91,7 +91,10 @@ export class TakeCommit {
    */
   async run(signal: AbortSignal, earlier: readonly Promise<void>[]): Promise<void> {
     const { runtime, session, slots, probation } = this.#deps;
-    if (probation.wouldOvertake) await probation.overtake();
+    const by = this.#reservations.some(({ entry }) => isSuspect(entry.record))
+      ? "suspects"
+      : "tasks";
+    if (probation.wouldOvertake(by)) await probation.overtake(by);
     const endTiming = slots.timeTake();
     try {
       if (this.#reservations.some(({ entry }) => entry.permits?.costs)) await this.#charge();

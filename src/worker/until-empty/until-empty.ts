@@ -150,7 +150,7 @@ class EmptinessCheck {
     const { takenCount, running } = life;
     const at = this.#deps.runtime.clock.monotonic();
     const last = this.#last;
-    // A suspect holds all workers of its process, for longer than they would wait for their tasks.
+    // A probation holds back the suspects of other workers for longer than those would wait.
     const isRunning = running > 0 || life.takingParts?.taker.waitsForOtherWorker === true;
     this.#last = { life, takenCount, isRunning, at };
     const wasIdle = last?.life === life && last.takenCount === takenCount && !last.isRunning;

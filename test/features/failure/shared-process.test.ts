@@ -30,13 +30,13 @@ async function startProcess(
   return { app, workers, kill };
 }
 
-/** Loses two workers while they run the tasks of queue `a`, which makes those suspects. */
-async function loseTwice(world: World, tasks: readonly BaseTask[]) {
+/** Loses two processes while they run the tasks of these queues, which makes those suspects. */
+async function loseTwice(world: World, tasks: readonly BaseTask[], queues = ["a"]) {
   for (let lost = 0; lost < 2; lost += 1) {
-    const { workers, kill } = await startProcess(world, tasks, ["a"]);
-    await world.until(() => workers[0]?.running === 1);
-    await world.clock.advance(100);
+    const { kill } = await startProcess(world, tasks, queues);
+    await world.clock.advance(1_000);
     await kill();
+    await world.clock.advance(3_000);
   }
 }
 
@@ -140,42 +140,123 @@ test("an overtaken suspect is spared if its process only loses its leases", asyn
   expect((await world.store.range(inFlightRange(ids[0]))).entries).toEqual([]);
 });
 
-test("a probation holds the other workers of its process for its time, and no other process", async () => {
+test("a probation holds its worker, and the suspects of the others in its process", async () => {
   await using world = createWorld();
-  const suspect = defineHeldTask<number>("suspect", { queue: "a" });
-  const near = defineHeldTask<number>("near", { queue: "b" });
+  const first = defineHeldTask<number>("first", { queue: "a" });
+  const near = defineHeldTask<string>("near", { queue: "b" });
   const far = defineHeldTask<number>("far", { queue: "c" });
-  const tasks = [suspect.task, near.task, far.task];
+  const tasks = [first.task, near.task, far.task];
   const producer = await world.app(tasks, { beat: false });
-  await producer.tasks.enqueue("suspect", 1);
-  await loseTwice(world, tasks);
+  await producer.tasks.enqueue("first", 1);
+  await producer.tasks.enqueue("near", "suspect");
+  await producer.tasks.enqueue("far", 1);
+  await startRescuer(world);
+  await loseTwice(world, tasks, ["a", "b", "c"]);
+  await producer.tasks.enqueue("first", 2);
+  await producer.tasks.enqueue("near", "ordinary");
   const { workers } = await startProcess(world, tasks, ["a", "b"]);
   await startProcess(world, tasks, ["c"]);
-  await world.until(() => suspect.calls.length === 3);
-  await producer.tasks.enqueue("near", 1);
-  await producer.tasks.enqueue("far", 1);
+  const started = () => [first, near, far].map(({ calls }) => calls.slice(2).map((it) => it.input));
   await world.clock.advance(9_000);
-  expect([near.calls.length, far.calls.length]).toEqual([0, 1]);
+  expect(started()).toEqual([[1], ["ordinary"], [1]]);
   await world.clock.advance(1_500);
-  expect(near.calls).toHaveLength(1);
+  expect(started()).toEqual([[1, 2], ["ordinary", "suspect"], [1]]);
 
-  for (const { end } of [...suspect.calls, ...near.calls, ...far.calls]) end.resolve("done");
+  for (const { end } of [...first.calls, ...near.calls, ...far.calls]) end.resolve("done");
   await world.clock.advance(100);
   await world.drive(Promise.all(workers.map((worker) => worker.stop())));
   expect((await world.store.range(inFlightRange(workers[0]?.id))).entries).toEqual([]);
 });
 
+test.each([
+  ["a strict queue", {}],
+  ["a limit", { limit: { running: 1 } }],
+] as const)("no task passes a waiting suspect in %s", async (what, options) => {
+  await using world = createWorld();
+  const first = defineHeldTask<number>("first", { queue: "a" });
+  const ordered = defineHeldTask<number>("ordered", { queue: "b", ...options });
+  const tasks = [first.task, ordered.task];
+  const producer = await world.app(tasks, { beat: false });
+  if (what === "a strict queue") await producer.queues.set("b", { order: "strict" });
+  await producer.tasks.enqueue("first", 1);
+  await producer.tasks.enqueue("ordered", 1);
+  await startRescuer(world);
+  await loseTwice(world, tasks, ["a", "b"]);
+  await producer.tasks.enqueue("ordered", 2);
+  await startProcess(world, tasks, ["a", "b"]);
+  await world.clock.advance(9_000);
+  expect(ordered.calls).toHaveLength(2);
+  await world.clock.advance(1_500);
+  expect(ordered.calls.map(({ input }) => input)).toEqual([1, 1, 1]);
+});
+
+test("the workers of a process start their suspects in turn", async () => {
+  await using world = createWorld();
+  const started: string[] = [];
+  const queues = ["a", "b", "c"];
+  const run = (queue: string) => new Promise(() => started.push(queue));
+  const task = defineTask({ name: "long", run });
+  const producer = await world.app([task], { beat: false });
+  for (const queue of [...queues, ...queues])
+    await producer.tasks.enqueue("long", queue, { queue });
+  await startRescuer(world);
+  await loseTwice(world, [task], queues);
+  started.length = 0;
+  await startProcess(world, [task], queues);
+  await world.clock.advance(55_000);
+  expect(started).toEqual([...queues, ...queues]);
+});
+
+test.each([
+  ["were not lost before", "abpm", 1_000, 7],
+  ["were suspects before it came", "abpm", 1_000, 7],
+  ["were suspects before it came", "pabm", 1_000, 5],
+  ["were suspects before it came", "pam", 100_000, 9],
+] as const)(
+  "mail flows, and only the poison fails, if long tasks %s (%s, %d ms)",
+  async (history, order, afterMs, crashesExpected) => {
+    await using world = createWorld();
+    const long = defineHeldTask<number>("long");
+    const poison = defineHeldTask<number>("poison", { queue: "p" });
+    const mail = defineTask({ name: "mail", queue: "m", run: (input: number) => input });
+    const tasks = [long.task, poison.task, mail];
+    const producer = await world.app(tasks, { beat: false });
+    const healthy = [];
+    for (const queue of ["a", "b"])
+      healthy.push(await producer.tasks.enqueue("long", 1, { queue }));
+    await startRescuer(world);
+    if (history !== "were not lost before") await loseTwice(world, tasks, [...order]);
+    const culprit = await producer.tasks.enqueue("poison", 1);
+    let crashes = 0;
+    while ((await culprit.state()).state !== "failed") {
+      const { kill } = await startProcess(world, tasks, [...order]);
+      while (poison.calls.length === crashes) await world.clock.advance(500);
+      const sent = await producer.tasks.enqueue("mail", 1);
+      await world.clock.advance(1_000);
+      expect((await sent.state()).state).toBe("succeeded");
+      await world.clock.advance(afterMs - 1_000);
+      await kill();
+      crashes += 1;
+      await world.clock.advance(3_000);
+    }
+    for (const handle of healthy) expect((await handle.state()).state).toBe("pending");
+    expect(crashes).toBe(crashesExpected);
+  },
+);
+
 test("a worker that runs until its queue is empty outwaits the probation of another", async () => {
   await using world = createWorld();
   const suspect = defineHeldTask<number>("suspect", { queue: "a" });
-  const quick = defineTask({ name: "quick", queue: "b", run: (input: number) => input });
-  const tasks = [suspect.task, quick];
+  let runs = 0;
+  const run = () => (runs++ < 2 ? new Promise(() => {}) : "done");
+  const tasks = [suspect.task, defineTask({ name: "second", queue: "b", run })];
   const producer = await world.app(tasks, { beat: false });
   await producer.tasks.enqueue("suspect", 1);
-  await loseTwice(world, tasks);
+  const handle = await producer.tasks.enqueue("second");
+  await startRescuer(world);
+  await loseTwice(world, tasks, ["a", "b"]);
   const { app } = await startProcess(world, tasks, ["a"]);
   await world.until(() => suspect.calls.length === 3);
-  const handle = await producer.tasks.enqueue("quick", 1);
   await world.drive(app.createWorker({ queues: ["b"] }).runUntilEmpty());
   expect((await handle.state()).state).toBe("succeeded");
 });
