@@ -21,7 +21,7 @@ const echo = defineTask({ name: "echo", run: (input: unknown) => input });
 type Code = (ctx: TaskContext, note: (what: string) => () => void) => Promise<unknown>;
 
 /** Runs the code for a paid order, and replays it after each wait. */
-async function paid(first: Code) {
+async function paid(first: Code, { hasUndo = true } = {}) {
   const world = createWorld();
   const did: string[] = [];
   const note = (what: string) => () => void did.push(what);
@@ -30,7 +30,7 @@ async function paid(first: Code) {
     name: "order",
     retention: "1d",
     async run(_: undefined, ctx) {
-      await ctx.step("reserve", () => {}, { undo: note("released") });
+      await ctx.step("reserve", () => {}, hasUndo ? { undo: note("released") } : {});
       const result = await code(ctx, note);
       await ctx.sleep("packing", "1h");
       return result ?? "shipped";
@@ -81,21 +81,43 @@ test.each(UNSTORABLE)("result: a retry does not repeat the step of %s", async (_
   expect(plan.cautions).toBeUndefined();
 });
 
-test.each(UNSTORABLE)("result: reading %s fails past a catch", async (_, charge) => {
-  await using order = await paid(async (ctx, note) => {
+const readingOk =
+  (charge: (ctx: TaskContext) => Promise<unknown>): Code =>
+  async (ctx, note) => {
     try {
       return Object(await charge(ctx)).ok;
     } catch {
       await ctx.step("wallet", note("wallet"));
     }
-  });
+  };
+
+test.each(UNSTORABLE)("result: without undos, reading %s fails past a catch", async (_, charge) => {
+  await using order = await paid(readingOk(charge), { hasUndo: false });
   const error = { code: "STEP_FAILED", step: "card" };
-  expect(await order.outcome()).toMatchObject({ state: "failed", error, did: ["released"] });
+  expect(await order.outcome()).toMatchObject({ state: "failed", error, did: [] });
   const { world, app, handle } = order;
-  await world.drive(
-    app.tasks.resolve(handle.id, { step: "card", result: { ok: "paid" }, force: true }),
-  );
-  expect(await order.outcome()).toMatchObject({ result: "paid", did: ["released"] });
+  await world.drive(app.tasks.resolve(handle.id, { step: "card", result: { ok: "paid" } }));
+  expect(await order.outcome()).toMatchObject({ result: "paid", did: [] });
+});
+
+test.each(UNSTORABLE)("result: reading %s pauses, until a deploy removes it", async (_, charge) => {
+  await using order = await paid(readingOk(charge));
+  const outcome = await order.outcome();
+  expect(outcome).toMatchObject({ ...PAUSED, did: [] });
+  expect(outcome.error?.message).toMatch(/card.*deploy a handler that does not read this result/);
+  order.deploy(async (ctx) => void (await charge(ctx)));
+  await order.world.drive(order.app.createWorker().start());
+  expect(await order.outcome()).toMatchObject({ ...SHIPPED, did: [] });
+});
+
+test("result: a workflow that needs it runs the corrected step again, without undos", async () => {
+  await using order = await paid(readingOk((ctx) => ctx.step("card", () => new Response("ok"))));
+  const { world, handle } = order;
+  order.deploy(readingOk((ctx) => ctx.step("card", () => ({ ok: "paid" }))));
+  await world.drive(handle.cancel({ undo: false }));
+  await world.drive(handle.settle());
+  await world.drive(handle.retry({ from: "card", force: true }));
+  expect(await order.outcome()).toMatchObject({ result: "paid", did: [] });
 });
 
 test.each<[string, (result: never, ctx: TaskContext) => unknown]>([
@@ -110,7 +132,7 @@ test.each<[string, (result: never, ctx: TaskContext) => unknown]>([
   await using order = await paid(async (ctx) =>
     read((await ctx.step("card", () => new Response("ok"))) as never, ctx),
   );
-  expect(await order.outcome()).toMatchObject({ state: "failed", did: ["released"] });
+  expect(await order.outcome()).toMatchObject({ ...PAUSED, did: [] });
 });
 
 test("result: a text that is too large fails past a catch, even unread", async () => {
@@ -203,13 +225,40 @@ test("getter: a cancel ends a paused workflow, with its undos", async () => {
   expect(await order.outcome()).toMatchObject({ state: "cancelled", did: ["released"] });
 });
 
-test("getter: reading one inside a step fails the workflow past a catch", async () => {
-  await using order = await paid(async (ctx, note) => {
+test("getter: without undos, reading one inside a step fails past a catch", async () => {
+  const code: Code = async (ctx, note) => {
     const user = await load(ctx);
     await ctx.step("mail", () => user.isBlocked).catch(() => ctx.step("letter", note("letter")));
-  });
+  };
+  await using order = await paid(code, { hasUndo: false });
   const error = { code: "STEP_MISUSED" };
-  expect(await order.outcome()).toMatchObject({ state: "failed", error, did: ["released"] });
+  expect(await order.outcome()).toMatchObject({ state: "failed", error, did: [] });
+});
+
+test.each<[string, (loaded: [User, Response], ctx: TaskContext) => unknown]>([
+  ["reads a lost getter", ([user]) => user.isBlocked],
+  ["reads a Response", ([, response]) => response.ok],
+  ["calls a step", (_, ctx) => ctx.step("inner", () => {})],
+  ["passes an invalid option", (_, ctx) => ctx.sleep("inner", "soon" as never)],
+])("a step that %s pauses, and runs after the deploy", async (_, mistake) => {
+  const mailing =
+    (prepare: typeof mistake): Code =>
+    async (ctx, note) => {
+      const user = await load(ctx);
+      const response = await ctx.step("chat", () => new Response("ok"));
+      const mail = () =>
+        Promise.try(prepare, [user, response], ctx).then(note("mailed"), (cause) => {
+          throw new Error("The mail has failed.", { cause });
+        });
+      await ctx.step("mail", mail).catch(() => ctx.step("letter", note("letter")));
+    };
+  await using order = await paid(mailing(mistake));
+  expect(await order.outcome()).toMatchObject({ ...PAUSED, did: [] });
+  await order.world.drive(order.app.createWorker().start());
+  expect(await order.outcome()).toMatchObject({ ...PAUSED, did: [] });
+  order.deploy(mailing(() => {}));
+  await order.world.drive(order.app.createWorker().start());
+  expect(await order.outcome()).toMatchObject({ ...SHIPPED, did: ["mailed"] });
 });
 
 test("getter: reading one in an undo fails that undo", async () => {

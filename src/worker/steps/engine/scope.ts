@@ -27,6 +27,8 @@ export interface RunningTry {
   readonly isOver: boolean;
   /** The function has returned, or the workflow has stopped waiting for it. */
   readonly hasEnded: boolean;
+  /** The function has made a mistake that pauses the workflow. */
+  hasPaused?: boolean;
   /** Set once the function has called the handler of an `rpcTask`. */
   putOffCalls?: PutOffCalls;
   /** Calls `action` in the async context of this try, as abort listeners need it. */

@@ -3,16 +3,16 @@
  * the loss stops the workflow only when the handler reads what is missing:
  *
  * - For a result that could not be stored at all, such as a `Response`, the handler gets a
- *   stand-in. Reading that fails the workflow past any `catch`, which would repeat the work.
+ *   stand-in. Reading that stops the workflow past any `catch`, which would repeat the work.
  * - The getters of class instances are replaced by ones that pause the workflow.
  */
 
 import { copyJson } from "../../../base/values/json.ts";
-import { StepFailedError, StepMisusedError } from "../../../task/define/steps.ts";
+import { StepFailedError, type StepMisusedError } from "../../../task/define/steps.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
 import { withLostGetters } from "../../../task/records/lost-getters.ts";
-import { lostGetter, pausing } from "./misuse.ts";
-import { hadGoneOn, hadPassedMistake } from "./own-errors.ts";
+import { lostGetter, pausing, unstoredResult } from "./misuse.ts";
+import { hadGoneOn, hadPassedMistake, owesUndo, sparingUndos } from "./own-errors.ts";
 import type { PausableWorkflow } from "./pause.ts";
 import type { Engine, Step } from "./step.ts";
 import type { Result } from "./step-state.ts";
@@ -20,6 +20,8 @@ import { isUnstorableResult } from "./unstorable.ts";
 
 /** The members of a workflow by which a result can stop it. */
 interface StoppableWorkflow extends PausableWorkflow {
+  /** The handler has received a stand-in. */
+  hasStandIns: boolean;
   /** Notes misuse, which no `catch` can hide. Returns it. */
   refuse(misuse: StepMisusedError): StepMisusedError;
   /** Ends the attempt as if the handler had thrown a step's error. */
@@ -33,7 +35,19 @@ export function resultForHandler(workflow: StoppableWorkflow, step: Step, result
     return result;
   }
   const shape = step.hasUndo ? undefined : refusalOf(step, result.error)?.resultShape;
-  return shape ? { value: standIn(shape, () => readStandIn(workflow, result.error)) } : result;
+  if (!shape) return result;
+  workflow.hasStandIns = true;
+  return { value: standIn(shape, () => readStandIn(workflow, result.error)) };
+}
+
+/** Reads the stand-ins in what a handler returns, while that can still pause its workflow. */
+export function readStandInsIn(workflow: StoppableWorkflow, returned: unknown): void {
+  if (!workflow.hasStandIns || !owesUndo(workflow)) return;
+  try {
+    JSON.stringify(returned);
+  } catch {
+    // The workflow has noted a stand-in's error. Any other one comes again when it is stored.
+  }
 }
 
 /** A copy of the result that is recorded under `key`. Reading a lost getter fails the undo. */
@@ -81,9 +95,9 @@ function standIn(shape: NonNullable<TaskFailure["resultShape"]>, read: () => nev
 
 function readStandIn(workflow: StoppableWorkflow, error: unknown): never {
   if (workflow.undos.phase || workflow.isClosed || workflow.hasReturned) throw error;
-  // An earlier call has gone on without reading it, so a deploy has added the read.
-  if (!workflow.currentTry && hadPassedMistake(workflow)) {
-    throw workflow.refuse(pausing(new StepMisusedError((error as Error).message)));
+  // If an earlier call has gone on without reading it, a deploy has added the read.
+  if (owesUndo(workflow) || (!workflow.currentTry && hadPassedMistake(workflow))) {
+    throw workflow.refuse(pausing(unstoredResult(error as Error)));
   }
   workflow.failWith(error);
   throw error;
@@ -92,8 +106,8 @@ function readStandIn(workflow: StoppableWorkflow, error: unknown): never {
 function readGetter(workflow: StoppableWorkflow, step: Step, name: string): undefined {
   const { undos, currentTry, isClosed } = workflow;
   const error = lostGetter(step.name, name);
-  // A pause would run a step's function again, up to this read, in every replay.
-  if (currentTry) throw currentTry.isUndo ? error : workflow.refuse(error);
+  // A pause runs a step's function again, up to this read, in every replay. Only a refund is worse.
+  if (currentTry) throw currentTry.isUndo ? error : workflow.refuse(sparingUndos(workflow, error));
   if (undos.phase || isClosed || hadPassedMistake(workflow)) return undefined;
   throw workflow.refuse(pausing(error));
 }

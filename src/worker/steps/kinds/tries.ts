@@ -39,6 +39,7 @@ class Try implements RunningTry {
   isOver = false;
   /** The workflow has stopped waiting for the code, which has ended or was abandoned. */
   hasEnded = false;
+  hasPaused = false;
   /** Rejects, without a reason, to stop waiting for code that ignores its abort signal. */
   readonly abandoned = Promise.withResolvers<never>();
   readonly timers: CancelTimer[] = [];
@@ -164,6 +165,8 @@ export class StepTries {
     if (isStoppedByWorker && !call.isUndo) engine.loop.hasCutOffFunction = true;
     // A try that was aborted from outside, not by its time limit, does not count as failed.
     if (engine.isClosed || (aborted !== undefined && aborted !== "timeout")) return this.#defer();
+    // Nor does one that has paused the workflow: its recorded failure would outlast the deploy.
+    if (call.hasPaused) return this.#defer();
     if (aborted === "timeout") thrown = this.#timeoutError(thrown);
     const outcome = await host.policy.judge(thrown, call.attempt, this.retry, call.isUndo);
     const tries = call.attempt;
