@@ -130,7 +130,10 @@ export class EnqueueBatch {
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
     });
     if (toSend.length === 0) return undefined;
-    const parts = toSend.map((index) => enqueuePart(this.#spec(index), this.#encoded(index).bytes));
+    const parts = toSend.map((index) => {
+      const { spec, bytes, isAdmitted } = this.#encoded(index);
+      return enqueuePart(spec, bytes, { isAdmitted });
+    });
     const { outcomes, error } = await commitBulk(store, parts, extras.layoutCheck);
     let failure: EnqueueFailure = error === undefined ? undefined : { error };
     for (const [at, outcome] of outcomes.entries()) {

@@ -41,7 +41,7 @@ export async function enqueueClaimed(
   encoded: EncodedSpec,
   { requestDeletion, layoutCheck }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
-  const { spec, bytes } = encoded;
+  const { spec, bytes, isAdmitted } = encoded;
   /** The claim that the next try overwrites. The first try expects none. */
   let expectedClaim: Entry | undefined;
   let wasResent = false;
@@ -50,7 +50,7 @@ export async function enqueueClaimed(
     const part =
       spec.replace && expectedClaim
         ? await replacePart(store, encoded, expectedClaim, clock.now())
-        : enqueuePart(spec, bytes, expectedRevision);
+        : enqueuePart(spec, bytes, { staleClaim: expectedRevision, isAdmitted });
     const [result] = await commitWith(store, [part], requestDeletion?.(spec.id), layoutCheck());
     const { applied, revision, reads, resent = false } = result as PartResult;
     wasResent ||= resent;
@@ -64,7 +64,8 @@ export async function enqueueClaimed(
       return { id: spec.id, revision, created: false };
     }
     const isClaimAsExpected = (claim?.modRevision ?? 0) === expectedRevision;
-    const isStoreFull = isClaimAsExpected && (!spec.replace || (await store.get(ADMISSION_KEY)));
+    const mayLackSpace = isClaimAsExpected && !isAdmitted;
+    const isStoreFull = mayLackSpace && (!spec.replace || (await store.get(ADMISSION_KEY)));
     if (isStoreFull) throw nearlyFull(spec.id);
     if (spec.replace) {
       // Reads the claim, after restoring it if the end of a replaced task has deleted it.

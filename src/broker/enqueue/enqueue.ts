@@ -68,6 +68,13 @@ export interface EnqueueReceipt {
   readonly requested?: boolean;
 }
 
+/** How {@link enqueuePart} departs from its usual guards. */
+interface Conditions {
+  readonly staleClaim?: Revision;
+  /** A nearly full store accepts the task. */
+  readonly isAdmitted?: boolean | undefined;
+}
+
 /**
  * Builds the part that creates a task: its spec, its entry in its queue or among the scheduled
  * tasks, the entries for its deadlines and tags, and its claim. Most tasks need only the first two.
@@ -76,13 +83,17 @@ export interface EnqueueReceipt {
  * has the revision `staleClaim`. A refusal returns the existing spec, and then the claim. After
  * a lost response, the spec shows whether the part was applied, because its ULID is unique.
  */
-export function enqueuePart(spec: SpecRecord, encoded: Uint8Array, staleClaim: Revision = 0): Part {
+export function enqueuePart(
+  spec: SpecRecord,
+  encoded: Uint8Array,
+  { staleClaim = 0, isAdmitted }: Conditions = {},
+): Part {
   const key = taskKey(spec.id, "spec");
   const entry = firstEntry(spec, encoded);
   const claim = claimAddition(spec, staleClaim);
   const writes = [put(key, encoded), put(entry.key, entry.value())];
   // A step is part of accepted work, whose space is freed only after its workflow has ended.
-  const guards = spec.parent ? [keyAbsent(key)] : [keyAbsent(key), HAS_SPACE];
+  const guards = spec.parent || isAdmitted ? [keyAbsent(key)] : [keyAbsent(key), HAS_SPACE];
   const otherwise = [key];
   writes.push(...deadlineWrites(spec), ...claim.writes);
   guards.push(...claim.guards);

@@ -46,7 +46,7 @@ import type { EncodedSpec } from "./spec.ts";
  */
 export async function replacePart(
   store: Store,
-  { spec: requested, caller }: EncodedSpec,
+  { spec: requested, caller, isAdmitted }: EncodedSpec,
   entry: Entry,
   now: number,
 ): Promise<Part> {
@@ -64,7 +64,8 @@ export async function replacePart(
   if (toCancel && (!cancel?.hasEnded || hasSteps(toCancel.state))) earlier.push(toCancel.id);
   const replace = requested.replace as NonNullable<SpecRecord["replace"]>;
   const spec = toCancel ? { ...requested, replace: { ...replace, of: toCancel.id } } : requested;
-  const creation = enqueuePart(spec, formatOf(spec).encode(spec), modRevision);
+  const bytes = formatOf(spec).encode(spec);
+  const creation = enqueuePart(spec, bytes, { staleClaim: modRevision, isAdmitted });
   const writes: Write[] = [];
   // The Beat's old check is dropped. So is that of `creation`; `claimWrites` adds the right one.
   if (record?.checkAt) writes.push(del(claimDeadlineKey(record.checkAt, claim)));

@@ -59,6 +59,7 @@ import {
 import { beginRun } from "../retry/begin-run.ts";
 import type { RunCause } from "../retry/next-run.ts";
 import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
+import type { EncodedSpec } from "./spec.ts";
 
 /** How long after the call the Beat first checks whether the signal was read. */
 const FIRST_CHECK_MS = 1_000;
@@ -96,14 +97,15 @@ export function requireStartable({ name, claim }: EnqueueRequest): void {
   }
 }
 
-/** `spec` describes the task that the call would create; see `BaseTask.signalOrStart`. */
+/** `call` describes the task that the call would create; see `BaseTask.signalOrStart`. */
 export async function signalOrStart(
   store: Store,
   clock: Clock,
-  spec: SpecRecord,
+  call: EncodedSpec,
   signal: SentSignal,
   { requestDeletion, layoutCheck }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
+  const { spec } = call;
   const { id } = spec;
   const sentKey = keyOfSent(id, signal);
   // A task that loops with `again()` may change faster than this can read and commit. After
@@ -124,7 +126,7 @@ export async function signalOrStart(
     const state = currentState(task?.spec ?? spec, task?.state);
     const created = !task || isFinal(state.state);
     const base = created
-      ? await startPart(store, clock, spec, read)
+      ? await startPart(store, clock, call, read)
       : { guards: taskAsRead(read), writes: [] };
     if (!base) return AGAIN;
     const at = clock.now();
@@ -164,7 +166,7 @@ async function requireAddressee(store: Store, spec: SpecRecord, { spec: existing
 async function startPart(
   store: Store,
   clock: Clock,
-  call: SpecRecord,
+  { spec: call, isAdmitted }: EncodedSpec,
   read: TaskRecords,
 ): Promise<Part | undefined> {
   const { id, task } = read;
@@ -174,7 +176,7 @@ async function startPart(
         `not sent. Run etask tasks why ${id}, then retry or remove the task.`,
     );
   }
-  if (await store.get(ADMISSION_KEY)) throw nearlyFull(id);
+  if (!isAdmitted && (await store.get(ADMISSION_KEY))) throw nearlyFull(id);
   const signals = await readStartSignals(store, id);
   if (task) return restartPart(store, clock, task, call, signals.read);
   // A removed task with this id may have left signals behind. The new task counts them as read.
@@ -182,8 +184,9 @@ async function startPart(
   const uniqueKeyIsFree = await requireKeyFree(store, spec, clock.now());
   const idIsFree = keyAbsent(taskKey(id, "spec"));
   const noNewSignal = keyUnchanged(startKey(id), signals.revision);
+  const hasSpace = isAdmitted ? [] : [keyAbsent(ADMISSION_KEY)];
   return {
-    guards: [idIsFree, keyAbsent(ADMISSION_KEY), noNewSignal, ...uniqueKeyIsFree],
+    guards: [idIsFree, ...hasSpace, noNewSignal, ...uniqueKeyIsFree],
     writes: enqueuePart(spec, formatOf(spec).encode(spec)).writes,
   };
 }

@@ -4,6 +4,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { processWide } from "../../base/process/process-wide.ts";
+import type { Store } from "../../store/store.ts";
 import { hookAtOrAbove } from "../keys/hook-names.ts";
 import type { Attempt } from "./attempt.ts";
 
@@ -11,6 +12,23 @@ import type { Attempt } from "./attempt.ts";
 export interface HandlerHere {
   /** `undefined` in a dry replay. */
   readonly attempt: Attempt | undefined;
+  /** `undefined` in a dry replay, and once the handler has ended. */
+  readonly enqueuing?: EnqueuingAttempt | undefined;
+}
+
+/** An attempt whose handler may enqueue tasks. */
+export interface EnqueuingAttempt {
+  /** The running code as the caller of an enqueue; `undefined` unless that is into its own store. */
+  callerInto(store: Store): EnqueueCaller | undefined;
+}
+
+/** A handler, or one try of its step, that enqueues into its own store. */
+export interface EnqueueCaller {
+  readonly signal: AbortSignal;
+  /** Whether its attempt or try has ended. */
+  readonly hasEnded: boolean;
+  /** Counts these tasks as work in progress, which a nearly full store accepts, if they are few. */
+  admit(count: number): boolean;
 }
 
 /** The async context of handlers. */
@@ -22,6 +40,11 @@ export const isolatedTask: { id?: string } = processWide("isolated-task", () => 
 /** The id of the task to which the running code belongs, if that is known. It may have ended. */
 export function callingTask(): string | undefined {
   return handlers.getStore()?.attempt?.id ?? isolatedTask.id;
+}
+
+/** The handler to which the running code belongs, if `store` is its own. */
+export function enqueueCallerHere(store: Store): EnqueueCaller | undefined {
+  return handlers.getStore()?.enqueuing?.callerInto(store);
 }
 
 /** The id of the hook to which the running code belongs, also through a child task of the hook. */

@@ -235,7 +235,7 @@ test("getter: without undos, reading one inside a step fails past a catch", asyn
   expect(await order.outcome()).toMatchObject({ state: "failed", error, did: [] });
 });
 
-test.each<[string, (loaded: [User, Response], ctx: TaskContext) => unknown]>([
+test.each<[string, (loaded: [User, { ok: boolean }], ctx: TaskContext) => unknown]>([
   ["reads a lost getter", ([user]) => user.isBlocked],
   ["reads a Response", ([, response]) => response.ok],
   ["calls a step", (_, ctx) => ctx.step("inner", () => {})],

@@ -1,4 +1,5 @@
 import type { Attempt } from "../../../task/attempts/attempt.ts";
+import type { HandlerHere } from "../../../task/attempts/attempt-here.ts";
 import type { Enqueuer, ReplayableHere } from "../../../task/define/enqueuer.ts";
 import { currentContext } from "../engine/scope.ts";
 import type { EnqueueNotes, EnqueuingRun } from "./enqueue-notes.ts";
@@ -7,6 +8,7 @@ import { NotingEnqueuer } from "./noting-enqueuer.ts";
 /** An attempt that creates its notes at the first enqueue, unless it is over by then. */
 export interface NotingRun extends Pick<EnqueuingRun, "workflow"> {
   readonly attempt?: Attempt;
+  readonly scope?: HandlerHere | undefined;
   ensureEnqueues(): EnqueueNotes | undefined;
 }
 
@@ -23,6 +25,10 @@ export class ReplayableHandler implements ReplayableHere {
     this.#run = run;
     this.#home = home;
     this.#prefix = prefix;
+  }
+
+  get enqueuing(): HandlerHere["enqueuing"] {
+    return this.#run.scope?.enqueuing;
   }
 
   enqueuerFor(direct: Enqueuer): Enqueuer {
