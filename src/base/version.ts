@@ -1,5 +1,5 @@
 /** The version of this package; a test compares it with package.json. */
-export const VERSION = "0.11.0";
+export const VERSION = "0.12.0";
 
 /** Whether a version is older than `other`. */
 export function isOlderVersion(version: string, other: string): boolean {

@@ -4,7 +4,7 @@
  *
  * One commit every {@link HEARTBEAT_MS} puts the key `~` into each range that is watched for a long
  * time, so that a working watch always delivers something, and checking it needs no read
- * (`coordination/checks/`). compat(live, 0.10): the checks of 0.10.0 rely on these keys, too.
+ * (`coordination/checks/`). compat(live, 0.11): the checks of 0.11.0 rely on these keys, too.
  *
  * These are the only writes of an idle system. They need no guard: with two leaders there are more
  * of them, and a late one does no harm. Readers that do not know them skip them, because no id and

@@ -16,10 +16,11 @@ const COMMITS = {
   "0.8.0": "2b19580e",
   "0.9.0": "067bea87",
   "0.10.0": "1ac0ec46",
+  "0.11.0": "f55847ae",
 } as const;
 
 /** The release whose processes share a store with ours during a rolling deploy. */
-export const PREVIOUS_RELEASE = "0.10.0";
+export const PREVIOUS_RELEASE = "0.11.0";
 
 const run = promisify(execFile);
 

@@ -6,7 +6,7 @@
  *
  * Only the headline is always there.
  *
- * compat(live, 0.10): the parts have no fields of their own, because 0.10 posts and rewrites only
+ * compat(live, 0.11): the parts have no fields of their own, because 0.11 posts and rewrites only
  * these two texts. compat(data): those of 0.9.0 have no labels, and are posted as they are.
  */
 

@@ -3,9 +3,7 @@ import { expect, test } from "vitest";
 import { resolveAgentOptions } from "../../../src/kinds/rpc/agent-options.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { CERTIFICATES } from "../../support/certificates.ts";
-import { createWorld } from "../../support/world.ts";
 import { openCluster } from "../fleets/cluster.ts";
-import { createFleet, withNarrowRole } from "../fleets/virtual-fleet.ts";
 import { RawCaller, secretOf } from "./support/raw-call.ts";
 
 const work = rpcTask({ name: "work", agent: "a", method: "work" });
@@ -48,31 +46,6 @@ test("a caller with the secret of a former run learns that the agent has restart
   const { incarnation } = former;
   expect(await caller.call({ method: "work", incarnation }).ended).toBe("AGENT_RESTARTED");
   expect(await caller.call({ method: "work" }).ended).toBe("AGENT_BUSY");
-});
-
-test("an unrecorded call waits while its worker sends no secret, and uses no attempt", async () => {
-  await using world = createWorld();
-  await using fleet = createFleet(world);
-  const { app } = await fleet.startWorker([work]);
-  app.createBeat().start();
-  await fleet.startAgent("a", withNarrowRole(world.storage.open()));
-  const handlers = fleet.servers.get("a:4600");
-  if (!handlers) throw new Error("The agent does not listen.");
-  let calls = 0;
-  fleet.servers.set("a:4600", {
-    ...handlers,
-    call: (stream) => {
-      calls += 1;
-      handlers.call(Object.assign(stream, { request: { ...stream.request, secret: "" } }));
-    },
-  });
-  await world.drive(work.delay(undefined, { atMostOnce: true }));
-  await world.drive(world.clock.sleep(300_000));
-  expect(fleet.works).toEqual([]);
-  expect(calls).toBeLessThan(30);
-  fleet.servers.set("a:4600", handlers);
-  await world.drive(world.clock.sleep(35_000));
-  expect(fleet.works.map(({ call }) => call.attempt)).toEqual([1]);
 });
 
 test("beyond loopback, a certificate alone is not enough", () => {

@@ -1,17 +1,18 @@
-/** Schedulers of `etask/bullmq` in a store that is shared with 0.10.0. */
+/** Schedulers of `etask/bullmq` in a store that is shared with an older release. */
 import { once } from "node:events";
 import { expect, onTestFinished, test } from "vitest";
 import * as bull from "../../../src/bullmq/index.ts";
 import * as current from "../../../src/index.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
-import { buildRelease } from "../../support/releases.ts";
+import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
+import type { Version } from "./load-release.ts";
 
 const HOUR = 3_600_000;
 const postgres = postgresForFile();
 
 /** The queue in both releases. Only the older one has a Worker, and so a Beat. */
-async function openBoth() {
-  const folder = await buildRelease("0.10.0");
+async function openBoth(release: Version = PREVIOUS_RELEASE) {
+  const folder = await buildRelease(release);
   const old: typeof current = await import(`${folder}/dist/index.js`);
   const oldBull: typeof bull = await import(`${folder}/dist/bullmq/index.js`);
   const options = { store: newStoreIn(postgres().url), logger: false as const };
@@ -26,8 +27,17 @@ async function openBoth() {
   });
   const work = (processor: bull.Processor) =>
     new oldBull.Worker("mail", processor, { app: oldApp, concurrency: 5 });
-  return { theirs, ours, work, app, oldApp };
+  return { theirs, ours, work, app };
 }
+
+test("an upsert marks a scheduler that 0.10.0 has stored, so that its jobs have names", async () => {
+  const { theirs, ours, app } = await openBoth("0.10.0");
+  for (const queue of [theirs, ours]) {
+    await queue.upsertJobScheduler("s", { pattern: "0 0 29 2 *" }, { name: "digest" });
+  }
+  const run = await app.schedules.trigger(String((await app.schedules.list()).items[0]?.name));
+  expect((await app.tasks.why(run.id)).label).toBe("digest");
+});
 
 test("a scheduler keeps its times, and one job, whichever release upserts it", async () => {
   const { theirs, ours } = await openBoth();
@@ -45,17 +55,17 @@ test("a scheduler keeps its times, and one job, whichever release upserts it", a
 });
 
 test("an upsert corrects the days of a pattern that 0.10.0 has stored", async () => {
-  const { theirs, ours } = await openBoth();
+  const { theirs, ours } = await openBoth("0.10.0");
   const repeat = { pattern: "0 0 */10 * 1", tz: "UTC", startDate: Date.UTC(2100, 0, 2) };
   const days: number[] = [];
-  for (const queue of [theirs, ours, theirs]) {
+  for (const queue of [theirs, ours]) {
     await queue.upsertJobScheduler("s", repeat);
     days.push(new Date(Number((await queue.getJobScheduler("s"))?.next)).getUTCDate());
   }
-  expect(days).toEqual([11, 4, 4]);
+  expect(days).toEqual([11, 4]);
 });
 
-test("a Beat of 0.10.0 adds the job that has waited for the running one", async () => {
+test("a Beat of the previous release adds the job that has waited for the running one", async () => {
   const { ours, work } = await openBoth();
   const repeat = { pattern: "0 0 29 2 *", immediately: true };
   await ours.upsertJobScheduler("s", repeat, { data: 1 });
@@ -69,28 +79,4 @@ test("a Beat of 0.10.0 adds the job that has waited for the running one", async 
     [1, 1],
     [2, 1],
   ]);
-});
-
-test("0.10.0 runs, edits and schedules jobs with their marks, and keeps those", async () => {
-  const { theirs, ours, work, app, oldApp } = await openBoth();
-  const labelOf = async (id: string | undefined) => (await app.tasks.why(`bull-mail.${id}`)).label;
-  const [marked, plain] = [
-    await ours.add("receipt", 1, { warnAfter: "1h" }),
-    await theirs.add("older", 1),
-  ];
-  await (await theirs.getJob(String(marked.id)))?.updateData(2);
-  expect((await app.tasks.why(`bull-mail.${marked.id}`)).reasons[0].needsOwnWorker).toBe(true);
-  // The second upsert changes nothing but the marks.
-  for (const queue of [theirs, ours]) {
-    await queue.upsertJobScheduler("s", { pattern: "0 0 29 2 *" }, { name: "digest" });
-  }
-  const name = String((await app.schedules.list()).items[0]?.name);
-  await oldApp.schedules.edit(name, { priority: 3 });
-  const worker = work(async ({ data }) => data);
-  expect([await marked.waitUntilFinished(), await plain.waitUntilFinished()]).toEqual([2, 1]);
-  await oldApp.schedules.trigger(name);
-  await worker.close();
-  const run = (await app.schedules.get(name))?.runs.at(-1);
-  expect([await labelOf(marked.id), await labelOf(plain.id)]).toEqual(["receipt", undefined]);
-  expect((await app.tasks.why(String(run?.id))).label).toBe("digest");
 });

@@ -21,6 +21,7 @@ import { defineHalfWay070 } from "./half-way-070-tasks.ts";
 import { defineHalfWay080 } from "./half-way-080-tasks.ts";
 import { defineHalfWay090 } from "./half-way-090-tasks.ts";
 import { defineHalfWay0100 } from "./half-way-0100-tasks.ts";
+import { defineHalfWay0110 } from "./half-way-0110-tasks.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
 import { leftBy } from "./left-records.ts";
 
@@ -182,6 +183,12 @@ const STORES: Readonly<Record<string, Stored>> = {
     options: (did) => ({ tasks: defineHalfWay0100(etask, did) }),
     act: async () => {},
     ends: { letters: succeeded("noted ada,noted bob,noted cyd") },
+  },
+  "0.11.0": {
+    write: workflowsOf("f55847ae"),
+    options: (did) => ({ tasks: defineHalfWay0110(etask, did) }),
+    act: async () => {},
+    ends: { order: succeeded("ships after receipt"), again: succeeded("synced ada") },
   },
 };
 

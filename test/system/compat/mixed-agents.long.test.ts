@@ -144,18 +144,6 @@ test.each(["old", "new"] as const)(
   },
 );
 
-test("a worker of the previous release lacks the secret, so its unrecorded call waits", async () => {
-  await using mixed = await openMixed({ agent: "a", atMostOnce: true });
-  const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a", false)]);
-  const handle = await mixed.app.tasks.enqueue("work", undefined);
-  await vi.waitUntil(async () => (await handle.state()).waitsForNode, { timeout: HANG_MS });
-  await old.stop();
-  expect(mixed.calls).toEqual([]);
-  await mixed.worker("new");
-  (await mixed.begun(1)).end("done");
-  expect(await handle.result(WAIT)).toBe("done");
-});
-
 test.each([
   ["old", "new"],
   ["new", "old"],

@@ -45,12 +45,10 @@ export async function endFirstRun({ world, callers }: Fleet, way: Way, by: Relea
 export function requestRun({ world, callers }: Fleet, way: Way, by: Release): Promise<string> {
   const { app, cart, item } = callers[by];
   if (way === "again") return Promise.resolve("accepted");
-  // The previous release needs no `force`, and refuses the option.
-  const force = by === "new" && { force: true };
   const call =
     way === "signal"
       ? cart.signalOrStart(SECOND, item, 2, { id: ID })
-      : app.tasks.retry(ID, { ...RETRIES[way], ...force });
+      : app.tasks.retry(ID, { ...RETRIES[way], force: true });
   return world.drive<unknown>(call).then(
     () => "accepted",
     (error) => error.code ?? Promise.reject(error),

@@ -1,15 +1,24 @@
-/** The previous release lets workflows pass changes and mistakes at which this one stops them. */
+/**
+ * Workflows that 0.10.0 has let pass a change or a mistake go on, and those that we have paused
+ * survive a rollback.
+ */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { HANG_MS } from "../../support/hang.ts";
-import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
+import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
 import { loadRelease } from "./load-release.ts";
 
 type Step = (name: string) => Promise<unknown>;
 type Code = (ctx: current.TaskContext, step: Step) => Promise<unknown>;
 
-beforeAll(() => buildRelease(PREVIOUS_RELEASE).then(() => {}), 2 * HANG_MS);
+let lenient: typeof current;
+let previous: typeof current;
+
+beforeAll(async () => {
+  lenient = await loadRelease("0.10.0");
+  previous = await loadRelease(PREVIOUS_RELEASE);
+}, 4 * HANG_MS);
 
 /** One order, which each deploy runs for a while with its own release and code. */
 async function openShop() {
@@ -17,12 +26,12 @@ async function openShop() {
   const { clock, random, storage, drive } = world;
   const reader = await world.app([], { beat: false });
   const done: string[] = [];
-  const deploy = async (etask: typeof current, code: Code, time: current.Duration, more = {}) => {
+  const deploy = async (etask: typeof current, code: Code, time: current.Duration) => {
     const order = etask.defineTask({
       name: "order",
       run: (_: undefined, ctx) => code(ctx, (name) => ctx.step(name, () => void done.push(name))),
     });
-    const options = { clock, random, tasks: [order], logger: false, ...more } as const;
+    const options = { clock, random, tasks: [order], logger: false } as const;
     const app = await drive(etask.createApp({ store: storage.open(), ...options }));
     await drive(app.createWorker({ awake: 0 }).start());
     await drive(app.tasks.enqueue("order", undefined, { id: "o" }));
@@ -30,9 +39,7 @@ async function openShop() {
     await drive(app.close());
     return drive(reader.tasks.get("o"));
   };
-  const old = await loadRelease(PREVIOUS_RELEASE);
-  const retry = () => drive(reader.tasks.retry("o"));
-  return { old, done, deploy, retry, [Symbol.asyncDispose]: world[Symbol.asyncDispose] };
+  return { done, deploy, [Symbol.asyncDispose]: world[Symbol.asyncDispose] };
 }
 
 /** Does `first`, and then one more step after each of three hours. */
@@ -60,8 +67,8 @@ test.each<[string, Code, string[]]>([
   ],
 ])("one mode: a workflow that has passed %s goes on", async (_, changed, work) => {
   await using shop = await openShop();
-  await shop.deploy(shop.old, orderOf(charges), "30m");
-  await shop.deploy(shop.old, orderOf(changed), "1h");
+  await shop.deploy(lenient, orderOf(charges), "30m");
+  await shop.deploy(lenient, orderOf(changed), "1h");
   expect(shop.done).toEqual([...work, "pack"]);
   expect(await shop.deploy(current, orderOf(changed), "2h")).toMatchObject({ state: "succeeded" });
   expect(shop.done).toEqual([...work, ...REST]);
@@ -77,8 +84,8 @@ test("one mode: a workflow that has passed a renamed step, and only slept since,
       await step("ship");
     };
   await using shop = await openShop();
-  await shop.deploy(shop.old, waiting("charge"), "30m");
-  await shop.deploy(shop.old, waiting("pay"), "1h");
+  await shop.deploy(lenient, waiting("charge"), "30m");
+  await shop.deploy(lenient, waiting("pay"), "1h");
   expect(await shop.deploy(current, waiting("pay"), "1h")).toMatchObject({ state: "succeeded" });
   expect(shop.done).toEqual(["charge", "pay", "ship"]);
 });
@@ -98,25 +105,24 @@ test.each<[string, Code]>([
     }
   });
   await using shop = await openShop();
-  await shop.deploy(shop.old, code, "30m");
+  await shop.deploy(lenient, code, "30m");
   expect(shop.done).toEqual(["decline"]);
   expect(await shop.deploy(current, code, "3h")).toMatchObject({ state: "succeeded" });
   expect(shop.done).toEqual(["decline", ...REST]);
 });
 
-test("one mode: a paused workflow stays paused after a rollback with strict: true", async () => {
+test("one mode: a paused workflow stays paused after a rollback", async () => {
   const paused = { state: "scheduled", paused: true, error: { code: "REPLAY_DIVERGED" } };
   await using shop = await openShop();
   await shop.deploy(current, orderOf(charges), "30m");
   expect(await shop.deploy(current, orderOf(pays), "1h")).toMatchObject(paused);
-  const strict = { strict: true };
-  expect(await shop.deploy(shop.old, orderOf(pays), "3h", strict)).toMatchObject(paused);
+  expect(await shop.deploy(previous, orderOf(pays), "3h")).toMatchObject(paused);
   expect(shop.done).toEqual(["charge"]);
-  const end = await shop.deploy(shop.old, orderOf(charges), "3h", strict);
+  const end = await shop.deploy(previous, orderOf(charges), "3h");
   expect([end?.state, shop.done]).toEqual(["succeeded", ["charge", ...REST]]);
 });
 
-test("one mode: after a rollback, a retry resumes a workflow that a mistake has paused", async () => {
+test("one mode: after a rollback, mended code resumes a workflow that a mistake has paused", async () => {
   const forgetful: Code = async (_, step) => {
     await step("charge");
     ["ship"].forEach(async (name) => void (await step(name)));
@@ -125,8 +131,6 @@ test("one mode: after a rollback, a retry resumes a workflow that a mistake has 
   const paused = { state: "scheduled", paused: true, error: { code: "STEP_MISUSED" } };
   await using shop = await openShop();
   expect(await shop.deploy(current, forgetful, "1h")).toMatchObject(paused);
-  expect(await shop.deploy(shop.old, mended, "1h")).toMatchObject(paused);
-  await shop.retry();
-  const end = await shop.deploy(shop.old, mended, "1m");
+  const end = await shop.deploy(previous, mended, "1h");
   expect([end?.state, shop.done]).toEqual(["succeeded", ["charge", "ship"]]);
 });

@@ -19,17 +19,10 @@ import { openFolder } from "../../support/program.ts";
 import { copyFromRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 
 /** What that manual shows and no longer works, each with its upgrade step in the changelog. */
-const BREAKS: Readonly<Record<string, string>> = {
-  "app.enqueue": "`app.tasks.enqueue`",
-  "app.handle": "`app.tasks.handle`",
-  "app.broker.edit(id, value)": "`app.tasks.edit(id, { input })`",
-  "queues.configure": "`app.queues.set`",
-};
+const BREAKS: Readonly<Record<string, string>> = {};
 
 /** The examples that now stop with an error code, each with its upgrade step. */
-const BROKEN_EXAMPLES: Readonly<Record<string, { code: string; step: string }>> = {
-  "run-again.ts": { code: "RETRY_REFUSED", step: "`force: true`" },
-};
+const BROKEN_EXAMPLES: Readonly<Record<string, { code: string; step: string }>> = {};
 
 let pages: Page[];
 let project: Project;

@@ -2,7 +2,7 @@
  * # How a schema is installed and upgraded
  *
  * One statement creates whatever is missing. It is atomic, and holds a lock against other installs.
- * compat(live, 0.10): an upgrade runs beside processes of the previous release, and beside open
+ * compat(live, 0.11): an upgrade runs beside processes of the previous release, and beside open
  * transactions of the application:
  *
  * - Functions are replaced in place, with the same parameters. So they keep their owner and grants.

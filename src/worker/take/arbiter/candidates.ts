@@ -1,7 +1,7 @@
 /**
  * Computes the candidates of each task: the workers that may take it, in the order in which they
  * get their chance. Every worker computes the same lists from the live workers' records, so they
- * agree without communication. compat(live, 0.10): workers of 0.10.0 must compute the same lists.
+ * agree without communication. compat(live, 0.11): workers of 0.11.0 must compute the same lists.
  *
  * A queue's tasks are split into eight shards. With workers A, B and C, A may own shards 0, 3 and
  * 6. The tasks of shard 3 then have the list A, C, B: the owner, and then the rest in an order that
