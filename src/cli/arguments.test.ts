@@ -20,13 +20,13 @@ test.each([
 test.each([
   ["id,name\n1,a", "looks like CSV"],
   ['Export\n\n"id";"name"\n1;"a"', "looks like CSV"],
-  ['{}\n{\n  "a": 1,\n}', "line 4, column 1: PropertyNameExpected"],
-  ['{"a":1\n\n{"a":2}', "line 1, column 7: CloseBraceExpected"],
-  ["{}\ufeff{}", "line 1, column 3: InvalidSymbol"],
-  ['{"a":\u00a01}', "line 1, column 6: InvalidSymbol"],
+  ['{}\n{\n  "a": 1,\n}', "line 3, column 9: trailing comma"],
+  ['{"a":1\n\n{"a":2}', "line 1, column 7: a closing } is missing"],
+  ["{}\ufeff{}", "line 1, column 3: remove U+FEFF, a byte-order mark"],
+  ['{"a":\u00a01}', "line 1, column 6: remove U+00A0, a no-break space"],
   ["1\t2", "looks like CSV"],
   ["{a:1,b:2}", "Line 1 of the --each input must be JSON"],
-  ["[\n1,\n]", "line 3, column 1: ValueExpected"],
+  ["[\n1,\n]", "line 2, column 2: trailing comma"],
   ["[\n12345678901234567891]", "lose precision at line 2"],
 ])("--each refuses %j", async (text, message) => {
   await expect(read(text)).rejects.toThrow(message);

@@ -196,7 +196,7 @@ test("init: a project that depends on typescript gets TypeScript", async () => {
 
 test("init: a package.json that is not JSON is refused before anything is written", async () => {
   await using folder = await makeFolder({ "package.json": '{\n  "name": "shop",\n}' });
-  const message = "package.json must be JSON; line 3, column 1: PropertyNameExpected.";
+  const message = "package.json must be JSON; line 2, column 17: trailing comma.";
   await expect(initProject(folder.folder)).rejects.toMatchObject({ message });
   await expect(folder.read("tasks.ts")).rejects.toMatchObject({ code: "ENOENT" });
   const file = join(folder.folder, "package.json");

@@ -24,16 +24,35 @@ test("text: another encoding is refused, and never read with \ufffd in it", () =
 });
 
 test.each([
-  ['{\n  "a": 1,\n}', "line 3, column 1: PropertyNameExpected"],
-  ["[1, 2, ]", "line 1, column 8: ValueExpected"],
-  ['{\n  // why\n  "a": 1\n}', "line 2, column 3: InvalidCommentToken"],
-  ['{\n  "a": "b\n}', "line 2, column 8: UnexpectedEndOfString"],
-  ["{a: 1}", "line 1, column 2: InvalidSymbol"],
-  ['{"a": 1\n "b": 2}', "line 2, column 2: CommaExpected"],
-  ['{"a": [1', "line 1, column 9: CloseBracketExpected"],
-  ['{"a": 1}}', "line 1, column 9: EndOfFileExpected"],
-  [String.raw`{"a": "C:\data"}`, "line 1, column 7: InvalidEscapeCharacter"],
-  ["", "line 1, column 1: ValueExpected"],
+  ['{\n  "a": 1,\n}', "line 2, column 9: trailing comma"],
+  ["[1, 2, ]", "line 1, column 6: trailing comma"],
+  ['{\n  // why\n  "a": 1\n}', "line 2, column 3: comments are not allowed"],
+  ['{"a": 1 /* one */}', "line 1, column 9: comments are not allowed"],
+  ['{\n  "a": "b\n}', "line 2, column 8: unterminated string"],
+  ['{\n  "a: 1,\n  "b": 2\n}', "line 2, column 3: unterminated string"],
+  ["{a: 1}", 'line 1, column 2: "a" is not JSON; property names and strings need double quotes'],
+  [
+    "{'a': 1}",
+    "line 1, column 2: \"'a'\" is not JSON; property names and strings need double quotes",
+  ],
+  ['{"a": 1\n "b": 2}', "line 2, column 2: a comma is missing"],
+  ['{"a" 1}', "line 1, column 6: a colon is missing"],
+  ['{"a": [1', "line 1, column 9: a closing ] is missing"],
+  ['{"a": 1}}', "line 1, column 9: unexpected text after the value"],
+  [
+    String.raw`{"a": "C:\data"}`,
+    String.raw`line 1, column 7: a backslash in a string must be escaped as \\`,
+  ],
+  ['{"a": 1', "line 1, column 8: a closing } is missing"],
+  ["{1: 2}", "line 1, column 2: expected a property name in double quotes"],
+  ['{"a": }', "line 1, column 7: a value is missing"],
+  ['{"a": 1.}', "line 1, column 7: a digit is missing"],
+  ['{"zip": 01234}', "line 1, column 9: a number cannot have a leading zero"],
+  [String.raw`"\u12"`, String.raw`line 1, column 1: \u needs four hex digits`],
+  ['"a\tb"', "line 1, column 1: a control character in a string must be escaped"],
+  ["[1] /* why", "line 1, column 5: comments are not allowed"],
+  ["[\u200b1]", "line 1, column 2: remove U+200B, an invisible character"],
+  ["", "line 1, column 1: a value is missing"],
 ])("JSON: %j is refused with the place and the cause", (text, says) => {
   expect(() => parseJson("x.json", text)).toThrow(
     expect.objectContaining({

@@ -169,7 +169,7 @@ test("enqueue: --each takes one input per line, and all of them or none", async 
     return sandbox.etask("enqueue", "x", "--each", file, ...more);
   };
   const refused = [
-    ['{"n":1}\n\n{"n":2,}\n', "line 3, column 8: PropertyNameExpected"],
+    ['{"n":1}\n\n{"n":2,}\n', "line 3, column 7: trailing comma"],
     ['1\n{"id":12345678901234567891}', "lose precision at line 2"],
     [`1\n\n"${"a".repeat(300_000)}"`, "input (line 3)"],
     ['{\n  "n": 1\n', "Line 1 of the --each input must be JSON"],

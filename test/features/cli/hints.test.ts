@@ -54,8 +54,8 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
   ],
   [
     "enqueue x --input {a:1}",
-    "The input from --input must be JSON; line 1, column 2: InvalidSymbol. " +
-      "The input has no double quotes: the shell may have removed them. " +
+    'The input from --input must be JSON; line 1, column 2: "a" is not JSON; property names and strings ' +
+      "need double quotes. The input has no double quotes: the shell may have removed them. " +
       'Use --input "@FILE" to avoid quoting JSON.',
     'For example: etask enqueue report.build --input "@report.json" --app tasks.ts --wait --wait-timeout 5m',
   ],
