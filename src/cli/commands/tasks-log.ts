@@ -5,10 +5,16 @@
 import type { LogLine, LogPage } from "../../index.ts";
 import { type CommandRun, type Presentation, perform, print } from "../operation-commands.ts";
 import { catchStopSignals } from "../stop-signal.ts";
+import { reportEnd } from "../task-end.ts";
+
+const NOTES = `
+Shows what the task's handler logged in all attempts; the newest 128 KiB are kept. With --follow,
+the exit code is 1 if the task ends without success.
+`;
 
 /** `etask tasks log` */
 export const SHOW_LOG: Presentation = {
-  notes: "Shows what the task's handler logged in all attempts; the newest 128 KiB are kept.",
+  notes: NOTES,
   examples: ["ticket-81", "ticket-81 --follow", "ticket-81 --after 120 --json"],
   moreFlags: (command) =>
     void command.option("--follow", "stream new lines until the task finishes"),
@@ -35,4 +41,5 @@ async function showLog(run: CommandRun): Promise<void> {
     printLine(line);
     await output.flushed();
   }
+  if (!stop.signal.aborted) reportEnd(run.cli, id, (await run.app.tasks.get(id))?.state);
 }

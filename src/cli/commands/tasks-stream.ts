@@ -6,13 +6,13 @@ import type { Command } from "commander";
 import type { App } from "../../app/app.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { printable } from "../../base/text/printable.ts";
-import type { StreamEvent } from "../../index.ts";
+import type { StreamEvent, TaskView } from "../../index.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { type Cli, type GlobalOptions, storeChoiceOf, withApp } from "../cli.ts";
-import { EXIT } from "../failure.ts";
 import type { Output } from "../output.ts";
 import { catchStopSignals } from "../stop-signal.ts";
+import { reportEnd } from "../task-end.ts";
 
 interface StreamArguments extends GlobalOptions {
   readonly after?: string;
@@ -54,11 +54,10 @@ async function show(cli: Cli, id: string, named: string | undefined, given: Stre
   await withApp(cli, { ...global, addsNothing: true }, async (app) => {
     // With `--no-follow`, an already aborted signal makes `onlyStream` look just once.
     const name = named ?? (await onlyStream(cli, app, id, follow ? signal : AbortSignal.abort()));
-    let ended: string | undefined;
+    let ended: TaskView["state"] | undefined;
     if (name === undefined) {
       output.note(`Task ${id} has written no stream.`);
-      const task = await app.tasks.get(id);
-      if (task && isFinal(task.state)) ended = task.state;
+      ended = (await app.tasks.get(id))?.state;
     } else {
       const reader = app.tasks.stream(id, name, { follow, signal, ...(after && { after }) });
       const cursor = (await printEvents(output, reader)) ?? after;
@@ -66,9 +65,7 @@ async function show(cli: Cli, id: string, named: string | undefined, given: Stre
       if (!cursor) output.note(`The stream ${name} is empty.`);
       else if (!ended) output.note(`Continue with --after ${cursor}`, { cursor });
     }
-    if (ended === undefined || ended === "succeeded") return;
-    output.note(`Task ${id} has ended: ${ended}.`, { state: ended });
-    cli.exitCode = EXIT.failed;
+    reportEnd(cli, id, ended);
   });
 }
 

@@ -5,11 +5,14 @@
  * flags, a function adds the command itself, and `false` omits the command.
  */
 import type { Command } from "commander";
+import { WaitTimeoutError } from "../../base/errors.ts";
 import type { ActionLog, TaskView, TaskWhy } from "../../index.ts";
 import { readActions } from "../../task/changes/actions.ts";
 import { readTask } from "../../task/read/task-reader.ts";
+import { isFinal } from "../../task/records/state.ts";
 import type { Cli } from "../cli.ts";
 import { addOperations, type CommandRun, perform, print } from "../operation-commands.ts";
+import { reportEnd } from "../task-end.ts";
 import { printActions, printTask } from "../task-text.ts";
 import { CHANGE_COMMANDS } from "./tasks-act.ts";
 import { ERASE_COMMAND } from "./tasks-erase.ts";
@@ -39,7 +42,11 @@ export function addTasks(program: Command, cli: Cli): void {
     enqueueMany: false,
     ...LIST_COMMANDS,
     get: { examples: ["node-7/01J1RXAMZZ8M0S2T0V7Y6C2W5N"], act: showTask },
-    wait: { examples: ["ticket-81 --timeout 5m"], render: printOne },
+    wait: {
+      notes: "The exit code is 0 only if the task has succeeded.",
+      examples: ["ticket-81 --timeout 5m"],
+      act: waitForTask,
+    },
     changes: addTasksWatch,
     why: { notes: WHY_NOTES, examples: ["ticket-81"], render: printWhy },
     tree: SHOW_TREE,
@@ -79,6 +86,15 @@ async function showTask(run: CommandRun): Promise<void> {
   if (cli.output.json || input.at !== undefined) return;
   const stored = await readTask(app.services.store, task.id);
   if (stored) printActions(cli.output, await readActions(app.services.store, stored));
+}
+
+async function waitForTask(run: CommandRun): Promise<void> {
+  const task = await perform<TaskView>(run, "tasks.wait", run.input);
+  print(run, task, printOne);
+  if (!isFinal(task.state)) {
+    throw new WaitTimeoutError(`Task ${task.id} is still ${task.state} after the timeout.`);
+  }
+  reportEnd(run.cli, task.id, task.state);
 }
 
 function printOne({ output, clock }: Cli, task: TaskView): void {
