@@ -15,6 +15,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
+import { userLineIn } from "../../base/events/mistakes.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
@@ -71,7 +72,7 @@ function becomeZombie(run: AttemptRun, slot: SlotHandle, { worker, slots }: Zomb
   run.handlerDone.then(() => publish("etask:task:stale", { ...about, what: "late result" }));
   // A handler that several tasks of a batch share still works for the others, so it is no zombie.
   const isShared = run.batch && run.batch.size > 1;
-  const [why, origin] = [run.aborted ?? "timeout", run.task?.origin ?? ""];
+  const [why, origin] = [run.aborted ?? "timeout", userLineIn(run.task?.origin) ?? ""];
   if (!isShared) publish("etask:task:zombie", { ...about, name: ready.name, why, origin });
   // `hang` keeps the slot occupied until the handler ends.
   if (isShared || slots.admitZombie(run.handlerDone)) slot.leave();

@@ -85,7 +85,7 @@ test("timeout: the hard limit ends the attempt of a deaf handler, and its slot i
   expect((await first.state()).reason).toBe("timeout");
   expect(deaf.running()).toBe(2);
   expect(zombies.seen).toMatchObject([{ id: first.id, why: "timeout" }]);
-  expect(zombies.seen[0]?.origin).toContain("tasks.ts");
+  expect(zombies.seen[0]?.origin).toMatch(/^[^\n]*\/support\/tasks\.ts:\d+:\d+$/);
   deaf.calls[1]?.end.resolve("in time");
   expect(await world.drive(second.result())).toBe("in time");
   deaf.calls[0]?.end.resolve("too late");
