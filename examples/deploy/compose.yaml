@@ -1,7 +1,7 @@
 # Workers and etcd on one machine: RELEASE=1 docker compose up --build --scale worker=2
 services:
   etcd:
-    image: quay.io/coreos/etcd:v3.5.33
+    image: quay.io/coreos/etcd:v3.5.37
     command:
       - etcd
       - --data-dir=/data

@@ -4,11 +4,14 @@ import { hazardsOf, readsTogether, refusalOf } from "./hazards.ts";
 
 test.each([
   ["3.4.23", 9],
-  ["3.5.16", 6],
-  ["3.5.33", 0],
-  ["3.6.14", 0],
-  ["3.7.0", 1],
-  ["3.7.1", 0],
+  ["3.5.16", 7],
+  ["3.5.36", 1],
+  ["3.5.37", 0],
+  ["3.6.17", 1],
+  ["3.6.18", 0],
+  ["3.7.0", 2],
+  ["3.7.4", 1],
+  ["3.7.5", 0],
   ["3.8.0-rc.1", 0],
   ["not a version", 0],
 ])("hazards: etcd %s has %i", (version, count) => {
@@ -50,6 +53,6 @@ test("hazards: versions that corrupt data or lack required features are refused"
 test("hazards: the versions that docs/reliability.md recommends have none", () => {
   const doc = readFileSync(new URL("../../../docs/reliability.md", import.meta.url), "utf8");
   const [, versions = ""] = /From (.+) on, etask knows of none/.exec(doc) ?? [];
-  expect(versions.split(/, | and /)).toEqual(["3.5.33", "3.6.14", "3.7.1"]);
+  expect(versions.split(/, | and /)).toEqual(["3.5.37", "3.6.18", "3.7.5"]);
   expect(versions.split(/, | and /).flatMap(hazardsOf)).toEqual([]);
 });

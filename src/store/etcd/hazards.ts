@@ -78,6 +78,15 @@ const KNOWN: readonly KnownHazard[] = [
       "limits: allow only trusted clients to connect (client certificates, network rules).",
     fixedIn: { "3.4": NEVER, "3.5": 33, "3.6": 14, "3.7": 1 },
   },
+  {
+    hazard:
+      "A client that may access one key can reach all keys after it. Before 3.5.36, some " +
+      "permissions are not checked at all during an alarm.",
+    advice:
+      "Upgrade to 3.5.37, 3.6.18, 3.7.5 or later. Until then, allow only trusted clients to " +
+      "connect (client certificates, network rules).",
+    fixedIn: { "3.5": 37, "3.6": 18, "3.7": 5 },
+  },
 ];
 
 /** The known hazards of a server version; none if the version cannot be parsed. */
