@@ -4,8 +4,8 @@ import { defineTask, type TaskContext } from "../../../src/index.ts";
 import { createWorld } from "../../support/world.ts";
 import { type Code, deployed, inOrder, packed } from "./deployed.ts";
 
-const sleep: Code = ({ ctx }) => ctx.sleep("cool off", "1h");
-const wait: Code = ({ ctx }) => ctx.waitFor(packed, { timeout: "1h" });
+const sleep = ({ ctx }: { ctx: TaskContext }) => ctx.sleep("cool off", "1h");
+const wait = ({ ctx }: { ctx: TaskContext }) => ctx.waitFor(packed, { timeout: "1h" });
 
 test.each([
   ["sleep", sleep],
@@ -109,3 +109,37 @@ test("time: after a pause, only a rollback may leave out the sleep", async () =>
     outcome: "REPLAY_DIVERGED",
   });
 });
+
+test.each([
+  ["sleep", sleep, ["first", "bad", "fixed"]],
+  ["wait", wait, ["same", "same", "same"]],
+] as const)(
+  "time: a pause for another step does not make a %s that was over required",
+  async (_, pause, [first, bad, fixed]) => {
+    await using world = createWorld();
+    const start = world.clock.now();
+    const runFor10Minutes = async (text: string, name: string) => {
+      const run = async (_: undefined, ctx: TaskContext) => {
+        const isEarly = world.clock.now() < start + 60_000;
+        await Promise.all([ctx.step(name, () => {}), isEarly && pause({ ctx })]);
+        return ctx.step("ship", () => "shipped");
+      };
+      const order = defineTask({
+        name: "order",
+        run: Object.assign(run, { toString: () => text }),
+      });
+      const app = await world.app([order]);
+      const worker = app.createWorker({ awake: 0 });
+      await world.drive(worker.start());
+      await world.drive(order.delay(undefined, { id: "order" }));
+      await world.clock.advance("10m");
+      await world.drive(worker.stop());
+      return world.drive(app.tasks.get("order"));
+    };
+    await runFor10Minutes(first, "charge");
+    await world.clock.advance("2h");
+    const paused = await runFor10Minutes(bad, "pay");
+    expect(paused?.error?.message).toContain('"pay" where the history has the step "charge"');
+    expect(await runFor10Minutes(fixed, "charge")).toMatchObject({ result: "shipped" });
+  },
+);

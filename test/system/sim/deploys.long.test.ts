@@ -28,6 +28,11 @@ test("deploys: their rules hold in random worlds", async () => {
   expect(pauses).toBeGreaterThan(0);
 });
 
+test("deploys: a sleep that was over at a pause for a wait does not hold up a rollback", async () => {
+  const { findings } = await runDeploys(917400120, { aimed: true });
+  expect(findings.map(findingText)).toEqual([]);
+});
+
 function step(name: string, more: Partial<Work> = {}): Work {
   return { is: "step", name, effect: name, ms: 0, hasUndo: false, fails: "never", ...more };
 }
