@@ -1,5 +1,5 @@
 /**
- * Classifies the errors of PostgreSQL, PgBouncer and `pg`. `postgresError` turns each of them into
+ * Classifies the errors of PostgreSQL, its proxies and `pg`. `postgresError` turns each one into
  * a `StoreError`, with advice for the user. The predicates tell the code that runs statements
  * whether to retry, to reconnect, or to ask for less.
  *
@@ -24,7 +24,7 @@ import { RAISED } from "./sql/common.ts";
 
 /**
  * Ways in which a login or TLS is refused, each with its advice. The patterns are tested against
- * "CODE message", and the first match counts. The message is needed because PgBouncer gives all of
+ * "CODE message", and the first match counts. The message is needed because a proxy gives all of
  * its refusals one code, and the errors of `pg` itself have no code.
  */
 const DENIALS: readonly (readonly [RegExp, string])[] = [
@@ -56,6 +56,10 @@ const DENIALS: readonly (readonly [RegExp, string])[] = [
   ],
   [/no password/i, "Give the password of the user, or set PGPASSWORD."],
   [/^28P01|authentication failed/i, "Check the user and the password."],
+  [
+    /tenant(\/| or )user .*not found|no tenant identifier/i,
+    "Check the host, and that the user has the form ROLE.PROJECT.",
+  ],
   [/^28|no such user/i, "Check that the user exists and may log in."],
 ];
 /** A schema, table, function or row of ours is missing, as during a restore. */
@@ -69,7 +73,7 @@ export const READ_ONLY_ADVICE: string =
   "After a failover, use the address of the primary. Otherwise check the server's disk, and turn " +
   "default_transaction_read_only off.";
 /** The server, the role or the database has reached its limit of connections. */
-export const TOO_MANY_CONNECTIONS = "53300";
+const TOO_MANY_CONNECTIONS = "53300";
 /** Lists who holds the server's connections. */
 export const HOLDERS_SQL: string =
   "SELECT usename, application_name, client_addr, state, count(*) FROM pg_stat_activity " +
@@ -86,8 +90,23 @@ const TEMPORARY_STATES = /^(08|40|53|55P03|57|58)/;
 /** The disk, the memory, `temp_file_limit` or a limit of the server's program did not suffice. */
 const TOO_LARGE = ["53100", "53200", "53400", "54000"];
 
-/** The SQLSTATE of an error of the server. */
+/** How PgBouncer and Supabase's pooler say that they have too many clients. */
+const POOLER_FULL = /\(max_client_conn\)|max client(s| connections) reached/i;
+/** How PgBouncer and Neon's proxy report 3D000, an unknown database. */
+const NO_DATABASE = /^no such database|^database ".*" does not exist/;
+
+/**
+ * Whether the proxy of Supabase or Neon has refused or ended a connection. Both use XX000, as
+ * PostgreSQL does for internal errors such as corruption. But PostgreSQL also names the routine.
+ */
+export function isProxyFailure(error: unknown): boolean {
+  const { code, routine } = Object(error);
+  return code === "XX000" && routine === undefined;
+}
+
+/** The SQLSTATE of an error of the server. A failed connection has none. */
 export function sqlStateOf(error: unknown): string | undefined {
+  if (isProxyFailure(error)) return undefined;
   const { code } = Object(error) as { readonly code?: unknown };
   // The codes of sockets, such as EPIPE, have no digit.
   return typeof code === "string" && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
@@ -102,9 +121,9 @@ export function hasSqlState(error: unknown, ...states: readonly string[]): boole
   });
 }
 
-/** Whether the server, or PgBouncer, has refused a connection because it has too many. */
+/** Whether the server, or a pooler, has refused a connection because it has too many. */
 export function lacksConnection(error: unknown): boolean {
-  const isPoolerFull = (each: unknown) => messageOf(each).includes("(max_client_conn)");
+  const isPoolerFull = (each: unknown) => POOLER_FULL.test(messageOf(each));
   return hasSqlState(error, TOO_MANY_CONNECTIONS) || [...causesOf(error)].some(isPoolerFull);
 }
 
@@ -157,7 +176,7 @@ export function postgresError(
   const denial = adviceForDenial(String(code), description);
   if (denial !== undefined) return new StoreDeniedError(`${text} ${denial}`, cause);
   // 3D000: unknown database. Below, 53100: disk full.
-  if (state === "3D000" || description.startsWith("no such database")) {
+  if (state === "3D000" || NO_DATABASE.test(description)) {
     return new StoreRefusedError(`${text} Create the database, or correct the URL.`, cause);
   }
   const applied =

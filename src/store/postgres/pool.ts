@@ -1,10 +1,11 @@
 import { holdProcess, releaseProcess } from "../../base/async/hold-process.ts";
+import { messageOf } from "../../base/errors.ts";
 import { CallerContext, type WaitingCaller } from "../../base/events/caller-context.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection, OVERDUE_MS, type StartupQuery } from "./connection.ts";
-import { sqlStateOf, TOO_MANY_CONNECTIONS } from "./failure.ts";
+import { isProxyFailure, lacksConnection } from "./failure.ts";
 import type { PostgresLocation } from "./url.ts";
 
 /** A process that has run this many statements within a second does not wait for a connection. */
@@ -52,6 +53,7 @@ interface Waiter extends PromiseWithResolvers<Connection>, WaitingCaller {
  *   the probe, one for leases, and one for reads, as far as `max` allows.
  * - **It grows only under load.** One connection serves until the process is busy or a caller has
  *   waited for 100 ms. Idle connections are closed, down to `min`.
+ * - **A refused further connection fails nobody.** Waiters get the open ones in turn.
  * - **A slow server and a dead address look alike.** So one attempt to connect gets all of
  *   `connectTimeoutMs`, and short attempts are made beside it, in case the address has moved.
  * - **No connection stays on a demoted primary.** A process that only reads gets no error there, so
@@ -76,8 +78,10 @@ export class Pool {
   /** The number of statements in the one-second window that began at `from`. */
   #rate = { from: 0, statements: 0 };
   #lastConnectMs = 0;
-  /** Until this time no connection is opened, because the server had too many. */
+  /** Until this time no connection is opened, because one was refused. */
   #fullUntil = 0;
+  /** The last refusal of a connection by a full server, or by a proxy. */
+  #refusal: { readonly error: unknown; readonly at: number } | undefined;
   #cancelGrow: CancelTimer | undefined;
   #cancelShrink: CancelTimer | undefined;
 
@@ -177,9 +181,7 @@ export class Pool {
     const heardAt = () => this.#succeededAt[purpose];
     const cancel = limitSilence(this.#clock, { ms, heardAt }, () => {
       this.#waiting[purpose].delete(waiter);
-      const seconds = Math.round((this.#clock.monotonic() - since) / 1_000);
-      const why = this.#mayTake(purpose) ? "" : ", because earlier statements have not ended";
-      waiter.reject(new Error(`no connection within ${seconds} s${why}`));
+      waiter.reject(this.#timeoutError(purpose, since));
     });
     this.#waiting[purpose].add(waiter);
     this.#dispatch();
@@ -190,6 +192,16 @@ export class Pool {
       cancel();
       releaseProcess();
     }
+  }
+
+  #timeoutError(purpose: PoolPurpose, since: number): Error {
+    const text = `no connection within ${Math.round((this.#clock.monotonic() - since) / 1_000)} s`;
+    if (!this.#mayTake(purpose))
+      return new Error(`${text}, because earlier statements have not ended`);
+    // A refusal just before the wait counts too, because the caller may be retrying after it.
+    if (!this.#refusal || this.#refusal.at < since - FULL_MS) return new Error(text);
+    const cause = this.#refusal.error;
+    return new Error(`${text}, after the refusal "${messageOf(cause)}"`, { cause });
   }
 
   /** Who gets the next connection: the probe, a lease, or whoever has waited longest. */
@@ -270,9 +282,11 @@ export class Pool {
   }
 
   #connectFailed(error: unknown): void {
-    // If the server has too many connections but some are ours, waiters can wait for those.
-    const isFull = sqlStateOf(error) === TOO_MANY_CONNECTIONS && this.#remaining < this.#size.max;
-    if (isFull) this.#fullUntil = this.#clock.monotonic() + FULL_MS;
+    const now = this.#clock.monotonic();
+    const isRefusal = lacksConnection(error) || isProxyFailure(error);
+    if (isRefusal) this.#refusal = { error, at: now };
+    // If we have connections already, waiters can wait for those.
+    if (isRefusal && this.#takenCount + this.#idle.length > 0) this.#fullUntil = now + FULL_MS;
     else this.#failWaiting(error);
   }
 
