@@ -3,6 +3,10 @@ export class PendingCalls {
   #count = 0;
   #drained: PromiseWithResolvers<void> | undefined;
 
+  get count(): number {
+    return this.#count;
+  }
+
   /** Counts one call, until {@link end}. Cheaper than {@link track} in an async function. */
   begin(): void {
     this.#count += 1;

@@ -54,7 +54,7 @@ export interface Enqueuer {
   readonly place?: unknown;
   /** Largest input, in bytes of JSON. */
   readonly payloadBytesMax: BytesMax;
-  /** Enqueues one task. */
+  /** Enqueues one task. If too many are under way, it throws `STORE_BUSY` synchronously. */
   enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle>;
   /** Enqueues any number of tasks, in order. @throws EnqueuePartialError */
   enqueueMany(
