@@ -55,3 +55,13 @@ test("recent states: no more than 4,096 tasks are remembered", () => {
   expect(recent.of("904")).toBeUndefined();
   expect(recent.of("905")?.revision).toBe(905);
 });
+
+test("recent states: a state does not keep the response that it came in", () => {
+  const recent = new RecentStates(0);
+  const key = taskKey("a", "state");
+  const value = new Uint8Array(65_536).fill(7).subarray(8, 10);
+  const entry = { key, value, createRevision: 1, modRevision: 1, version: 1 };
+  recent.note({ type: "put", key, modRevision: 1, entry });
+  expect(recent.of("a")?.state).toEqual(entry);
+  expect(recent.of("a")?.state?.value.buffer.byteLength).toBe(2);
+});

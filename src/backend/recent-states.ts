@@ -4,6 +4,7 @@
  * not read the store.
  */
 
+import { withOwnValue } from "../store/entry.ts";
 import type { Entry, Revision, WatchEvent } from "../store/store.ts";
 import { parseTaskKey } from "../task/keys/keyspace.ts";
 
@@ -48,7 +49,7 @@ export class RecentStates {
     if (!removed && !state && this.#states.get(key.id)?.revision === revision) return;
     this.#forget(key.id);
     if (!removed && !state) return;
-    this.#states.set(key.id, { revision, state });
+    this.#states.set(key.id, { revision, state: state && withOwnValue(state) });
     this.#bytes += state?.value.byteLength ?? 0;
     this.#trim();
   }

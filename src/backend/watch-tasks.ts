@@ -19,6 +19,7 @@ import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
 import { watchChanges } from "../coordination/heartbeats.ts";
 import { ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
+import { withOwnValue } from "../store/entry.ts";
 import { inRange, sizeOf } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -276,7 +277,10 @@ async function taskAfter(
   const entries = [...records.values()];
   const bytes = sizeOf(entries);
   if (bytes > CACHED_BYTES_MAX) cache.delete(id);
-  else remember(cache, id, records, CACHED_MAX);
+  else {
+    for (const entry of entries) records.set(entry.key, withOwnValue(entry));
+    remember(cache, id, records, CACHED_MAX);
+  }
   const task = joinTask(entries, revision);
   return task && viewOf(task);
 }

@@ -17,3 +17,13 @@ export interface Entry {
   /** The lease that the key is attached to, if any. */
   readonly lease?: LeaseId;
 }
+
+/**
+ * The entry as a cache must keep it. A value is usually a view of a whole response, or of a block
+ * of Node's buffer pool (64 KiB), and would keep all of that in memory. Such a value is copied.
+ */
+export function withOwnValue<Kept extends Pick<Entry, "value">>(entry: Kept): Kept {
+  const { value } = entry;
+  const isView = value.byteLength < value.buffer.byteLength;
+  return isView ? { ...entry, value: new Uint8Array(value) } : entry;
+}

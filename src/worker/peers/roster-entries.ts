@@ -3,6 +3,7 @@
  * types of its app, and each worker has the records of all. With a copy for each roster, the memory
  * of a process that has a worker for each task type would grow with the cube of their number.
  */
+import { withOwnValue } from "../../store/entry.ts";
 import type { Entry } from "../../store/store.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/process-records.ts";
@@ -46,6 +47,5 @@ function decode(entry: Entry): RosterEntry | undefined {
   if (!record) return undefined;
   const teamId = [...record.kinds].sort().join(" ");
   const text = [record.queues.join(" "), teamId, record.concurrency > 0].join("/");
-  // A copy, because the value may be a view of a whole response.
-  return { record, teamId, text, bytes: new Uint8Array(entry.value) };
+  return { record, teamId, text, bytes: withOwnValue(entry).value };
 }

@@ -15,6 +15,7 @@ import { remember } from "../../base/collections/remember.ts";
 import type { AttemptEndResult } from "../../broker/moves/finish.ts";
 import type { StateEntry } from "../../broker/moves/next-steps.ts";
 import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
+import { withOwnValue } from "../../store/entry.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 
@@ -56,7 +57,7 @@ export class StepNotifier {
       this.#recording.delete(key);
       const state = ended?.kind === "succeeded" && ended.stored;
       if (!state || state.value.byteLength > SUCCESSES_MAX.bytesEach) return;
-      remember(this.successes, key, state, SUCCESSES_MAX.count);
+      remember(this.successes, key, withOwnValue(state), SUCCESSES_MAX.count);
     };
     const kept = recorded.then(keep, () => keep());
     this.#recording.set(key, kept);

@@ -32,3 +32,33 @@ test("memory: a handler that sleeps leaves nothing of itself behind", async () =
   expect(held).toHaveLength(100);
   expect(held.filter((each) => each.deref() !== undefined).length).toBeLessThan(5);
 });
+
+test("memory: a child that has ended keeps no block of Node's buffer pool", async () => {
+  await using world = createWorld();
+  const blocks: WeakRef<object>[] = [];
+  const child = defineTask({
+    name: "child",
+    run: () => {
+      // As a busy application does, it uses up a block. The child's state then lies in the next.
+      const { buffer } = Buffer.allocUnsafe(8);
+      let next = buffer;
+      while (next === buffer) next = Buffer.allocUnsafe(1_024).buffer;
+      blocks.push(new WeakRef(next));
+    },
+  });
+  const parent = defineTask({
+    name: "parent",
+    run: (_: undefined, ctx) => ctx.run(child, undefined),
+  });
+  const app = await world.app([child, parent]);
+  await world.drive(app.createWorker().start());
+  for (let n = 0; n < 50; n += 1) {
+    const handle = await world.drive(parent.delay(undefined));
+    await world.drive(handle.result());
+  }
+  await world.clock.advance(5_000);
+  await new Promise(setImmediate);
+  collect();
+  expect(blocks).toHaveLength(50);
+  expect(blocks.filter((each) => each.deref() !== undefined).length).toBeLessThan(10);
+});
