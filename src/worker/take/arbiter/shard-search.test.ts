@@ -112,3 +112,16 @@ test("search: no shard hides what can be run in another, whatever else waits the
     { numRuns: extent(10, 40) },
   );
 });
+
+test("search: a cached page does not keep the response that it came in", async () => {
+  const shard = shardOfQueue("a", 0);
+  const value = new Uint8Array(65_536).subarray(0, 2);
+  const entry = { key: `${shard.start}x`, value, createRevision: 1, modRevision: 1, version: 1 };
+  const range: Store["range"] = async () => ({ entries: [entry], more: false, revision: 1 });
+  const search = new ShardSearch({ range } as Store, systemClock);
+  // After two equal pages, the third comes from the cache.
+  await search.heads([shard]);
+  await search.heads([shard]);
+  const [head] = await search.heads([shard]);
+  expect(head?.entries.map((each) => each.value.buffer.byteLength)).toEqual([2]);
+});

@@ -8,6 +8,7 @@
 import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { remember } from "../../../base/collections/remember.ts";
 import type { Clock } from "../../../base/time/clock.ts";
+import { withOwnValue } from "../../../store/entry.ts";
 import { inRange, type KeyRange } from "../../../store/range.ts";
 import type { Entry, RangeOptions, Store } from "../../../store/store.ts";
 import { headIn, type ShardHead } from "../shard-follower.ts";
@@ -134,7 +135,7 @@ export class ShardSearch {
       if (areSame(keys.entries, last.entries)) return { ...keys, entries: last.entries };
     }
     const head = await this.#readTimedPage(range, { limit });
-    const { entries } = head;
+    const entries = head.entries.map(withOwnValue);
     const isUnchanged = last !== undefined && areSame(entries, last.entries);
     if (entries.length === 0) this.#lastPages.delete(range.start);
     else remember(this.#lastPages, range.start, { entries, isUnchanged }, PAGES_MAX);
