@@ -1,10 +1,16 @@
 /**
  * Frees the space of succeeded tasks that are kept only so that their ids stay taken (`forId`).
- * While more than {@link USED_SHARE_MAX} of the store's quota is used, the oldest are removed, but
- * each stays for at least as long as a task with a generated id.
+ * If a compaction leaves more than {@link USED_SHARE_MAX} of the store's quota in use, the oldest
+ * are removed, but each stays for at least as long as a task with a generated id.
  *
- * A removal frees space only once the history has been compacted. Until then its bytes count as
- * free, or each measurement would remove the same excess again.
+ * The usage includes history, which must cost no task, and a removal frees space only once it has
+ * been compacted itself. So the work goes in rounds:
+ *
+ * 1. A round begins at the revision at which the usage is found above the mark.
+ * 2. It waits until that revision is compacted, by whomever, and the usage has stopped falling.
+ * 3. It removes as much as was above the mark all the while.
+ *
+ * A usage below the mark ends the round at any point.
  */
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
@@ -23,14 +29,24 @@ import { type Held, heldBy } from "./keep-ledger.ts";
 const USED_SHARE_MAX = 0.4;
 /** A step ends after about this many tasks, so that its caller measures the store often. */
 const STEP_TASKS = 500;
-/** Beyond this many removals that await a compaction, the latest are counted as one. */
-const REMOVALS_MAX = 200;
+/** etcd frees the space some time after it has dropped a revision, and a usage may be 10 s old. */
+const SETTLE_MS = 15_000;
 const REPORT_EVERY_MS = 3_600_000;
 const EXTRA_MS = ID_RETENTION.succeededMs - DEFAULT_RETENTION.succeededMs;
 
 /** An entry of the index `expire/` whose tasks may be removed, and their number and size. */
 interface Candidate extends Held {
   readonly entry: Entry;
+}
+
+interface Round {
+  readonly revision: Revision;
+  /** The least usage since it began. */
+  leastBytes: number;
+  /** After the compaction: an earlier usage to compare with, and its monotonic time. */
+  settling?: { readonly usedBytes: number; readonly at: number };
+  isSettled: boolean;
+  removedBytes: number;
 }
 
 /** The early removals of one leader. */
@@ -42,8 +58,7 @@ export class EarlyRemoval {
   #candidates: Candidate[] = [];
   /** Where the next pass begins. New candidates lie days ahead, so no minute is read twice. */
   #nextMinute: number;
-  /** The removals whose space the history still holds, oldest first. */
-  readonly #uncompacted: { readonly revision: Revision; readonly bytes: number }[] = [];
+  #round: Round | undefined;
   #reportsAt = 0;
 
   constructor(store: Store, runtime: Runtime) {
@@ -54,14 +69,18 @@ export class EarlyRemoval {
 
   /** Does a short piece of the work that `usage` calls for. Returns whether more may be left. */
   async step({ usedBytes, quotaBytes }: StoreUsage, signal: AbortSignal): Promise<boolean> {
-    const overBytes = usedBytes - USED_SHARE_MAX * quotaBytes;
-    if (overBytes <= 0) return false;
-    // After a compaction, `usage` may be out of date.
-    if (await this.#forgetCompacted()) return false;
-    const excessBytes = overBytes - bytesOf(this.#uncompacted);
-    if (excessBytes <= 0) return false;
-    if (this.#candidates.length === 0) return this.#readPage();
-    await this.#remove(this.#takeOldest(excessBytes), signal);
+    const markBytes = USED_SHARE_MAX * quotaBytes;
+    if (usedBytes <= markBytes) return this.#endRound();
+    this.#round ??= await this.#beginRound(usedBytes);
+    const round = this.#round;
+    round.leastBytes = Math.min(round.leastBytes, usedBytes);
+    round.isSettled ||= await this.#hasSettled(round, usedBytes);
+    if (!round.isSettled) return false;
+
+    const excessBytes = round.leastBytes - markBytes - round.removedBytes;
+    if (excessBytes <= 0) return this.#endRound();
+    if (this.#candidates.length === 0) return (await this.#readPage()) || this.#endRound();
+    round.removedBytes += await this.#remove(this.#takeOldest(excessBytes), signal);
     const now = this.#runtime.clock.monotonic();
     if (now >= this.#reportsAt) {
       this.#reportsAt = now + REPORT_EVERY_MS;
@@ -70,27 +89,39 @@ export class EarlyRemoval {
     return true;
   }
 
-  /** Returns whether the space of any removal has been freed. */
-  async #forgetCompacted(): Promise<boolean> {
-    const removals = this.#uncompacted;
-    const count = removals.length;
-    while (removals[0] && !(await historyExists(this.#store, removals[0].revision))) {
-      removals.shift();
-    }
-    return removals.length < count;
+  async #beginRound(usedBytes: number): Promise<Round> {
+    const revision = await currentRevision(this.#store);
+    return { revision, leastBytes: usedBytes, isSettled: false, removedBytes: 0 };
   }
 
-  /** Reads the next page of candidates. Returns false at the end of a pass. */
+  #endRound(): false {
+    this.#round = undefined;
+    return false;
+  }
+
+  /** Whether the round's revision is compacted, and the usage no longer falls. */
+  async #hasSettled(round: Round, usedBytes: number): Promise<boolean> {
+    const now = this.#runtime.clock.monotonic();
+    const { settling } = round;
+    if (!settling && (await historyExists(this.#store, round.revision))) return false;
+    if (settling && now - settling.at < SETTLE_MS) return false;
+    if (settling && usedBytes >= settling.usedBytes) return true;
+    round.settling = { usedBytes, at: now };
+    return false;
+  }
+
+  /** Reads the next page of candidates. Returns false if all that are old enough have been read. */
   async #readPage(): Promise<boolean> {
     if (!this.#pass) {
       const until = minuteOf(this.#runtime.clock.now() + EXTRA_MS);
+      if (until <= this.#nextMinute) return false;
       this.#pass = scanExpire(this.#store, this.#nextMinute, until);
       this.#nextMinute = until;
     }
     const { done, value: entries } = await this.#pass.next();
     if (done) this.#pass = undefined;
     else this.#candidates = entries.flatMap(candidatesIn);
-    return !done;
+    return true;
   }
 
   #takeOldest(excessBytes: number): Candidate[] {
@@ -104,18 +135,13 @@ export class EarlyRemoval {
     return this.#candidates.splice(0, taken);
   }
 
-  async #remove(chosen: readonly Candidate[], signal: AbortSignal): Promise<void> {
+  /** Returns the size of what it has removed. */
+  async #remove(chosen: readonly Candidate[], signal: AbortSignal): Promise<number> {
     const entries = chosen.map(({ entry }) => entry);
     const swept = new Set(await sweepEntries(this.#store, this.#runtime, entries, signal));
     const removed = chosen.filter(({ entry }) => swept.has(entry));
-    const merged = this.#uncompacted.splice(REMOVALS_MAX - 1);
-    const revision = await currentRevision(this.#store);
-    this.#uncompacted.push({ revision, bytes: bytesOf(merged) + bytesOf(removed) });
+    return removed.reduce((sum, { bytes }) => sum + bytes, 0);
   }
-}
-
-function bytesOf(items: readonly { readonly bytes: number }[]): number {
-  return items.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function candidatesIn(entry: Entry): Candidate[] {

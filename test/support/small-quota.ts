@@ -77,6 +77,7 @@ export class SmallQuota {
 
   #compact(to: Revision): void {
     this.compactions.push(to);
+    this.#world.storage.compact(to);
     this.#ownBytes -= sumOf(this.#history.filter(({ revision }) => revision <= to));
     this.#history = this.#history.filter(({ revision }) => revision > to);
   }

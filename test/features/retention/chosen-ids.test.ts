@@ -3,8 +3,10 @@ import { expect, test } from "vitest";
 import { runSpaceWatch } from "../../../src/beat/space.ts";
 import { runSweeper } from "../../../src/beat/sweeper.ts";
 import { type App, type DelayOptions, defineTask } from "../../../src/index.ts";
+import { put } from "../../../src/store/part.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
 import { noteEvents } from "../../support/events.ts";
+import { SmallQuota } from "../../support/small-quota.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const HOUR = 3_600_000;
@@ -83,6 +85,16 @@ function beatOn(world: World) {
       usage.usedBytes = share * QUOTA;
       await world.clock.advance(60_000);
     },
+    /** Compacts all history, after which the store reports these shares, one every 10 s. */
+    async compactsTo(...shares: readonly number[]) {
+      await store.commit([{ guards: [], writes: [put("other", Buffer.alloc(0))] }]);
+      world.storage.compact(world.storage.revision);
+      for (const share of shares) {
+        usage.usedBytes = share * QUOTA;
+        await world.clock.advance(10_000);
+      }
+      await world.clock.advance(50_000);
+    },
     async [Symbol.asyncDispose]() {
       ending.abort();
       await Promise.all(loops);
@@ -103,7 +115,7 @@ test("ids: a redelivery after three days creates nothing, and one after five doe
   expect([await createsAfter(72), await createsAfter(48)]).toEqual([false, true]);
 });
 
-test("ids: above 40 % of the quota the oldest go, and only as many as needed", async () => {
+test("ids: if a compaction leaves over 40 %, the oldest go, and only as many as needed", async () => {
   await using world = createWorld();
   const app = await open(world);
   const hundredth = "x".repeat(QUOTA / 100);
@@ -117,19 +129,54 @@ test("ids: above 40 % of the quota the oldest go, and only as many as needed", a
   using reports = noteEvents("etask:beat:removed-early");
   await using beat = beatOn(world);
   await beat.measures(0.415);
-  // The usage has not fallen, because the history still holds the first two.
+  await beat.compactsTo(0.415);
   expect(await kept()).toEqual(["2", "3", "4", "4/ship", "5", "asked", "failed"]);
-  await world.drive(app.queues.set("any", { concurrency: 1 }));
-  const afterFirstTwo = world.storage.revision;
+  // The usage does not fall, because the history still holds the first two.
   await beat.measures(0.425);
+  expect(await kept()).toEqual(["2", "3", "4", "4/ship", "5", "asked", "failed"]);
+  // What has come since the last removal may still be history.
+  await beat.measures(0.405);
+  await beat.compactsTo(0.7);
   expect(await kept()).toEqual(["3", "4", "4/ship", "5", "asked", "failed"]);
-  world.storage.compact(afterFirstTwo);
-  await beat.measures(0.415);
-  expect(await kept()).toEqual(["4", "4/ship", "5", "asked", "failed"]);
-  await beat.measures(0.7);
+  await beat.compactsTo(0.7);
   // The last one is within its first hour.
   expect(await kept()).toEqual(["5", "asked", "failed"]);
-  for (let minute = 0; minute < 30; minute++) await beat.measures(0.7);
+  for (let minute = 0; minute < 30; minute++) await beat.compactsTo(0.7);
   expect(await kept()).toEqual(["asked", "failed"]);
   expect(reports.seen).toEqual([{ usedBytes: 0.415 * QUOTA, quotaBytes: QUOTA }]);
 });
+
+test.each([
+  ["at once", [0.01]],
+  ["only slowly", [0.75, 0.7, 0.65, 0.6, 0.55, 0.5, 0.45, 0.41, 0.01]],
+])("ids: history removes none, if a compaction frees it %s", async (_how, shares) => {
+  await using world = createWorld();
+  const app = await open(world);
+  await run(world, app, "ship", { id: "evt_1" });
+  await world.clock.advance(2 * HOUR);
+  await using beat = beatOn(world);
+  for (const _cycle of [1, 2]) {
+    for (const share of [0.43, 0.49, 0.75]) await beat.measures(share);
+    await beat.compactsTo(...shares);
+  }
+  expect(await app.tasks.get("evt_1")).toMatchObject({ state: "succeeded" });
+});
+
+test.each(["3m", "24h"] as const)(
+  "ids: with a compaction every %s, a store that they fill refuses no task",
+  async (compaction) => {
+    await using world = createWorld();
+    const quota = new SmallQuota(world, 4 * QUOTA);
+    const app = await world.app([ship], { decorate: quota.decorate, beat: { compaction } });
+    await world.drive(app.createWorker().start());
+    // A fifth of the quota in each hour.
+    const input = "x".repeat(quota.quotaBytes / 100);
+    for (let event = 0; event < 120; event++) {
+      await world.drive(ship.delay(input, { id: `evt_${event}` }));
+      await world.clock.advance("3m");
+    }
+    expect(quota.peak).toBeLessThan(0.6);
+    expect(await app.tasks.get("evt_0")).toBeUndefined();
+    expect(await app.tasks.get("evt_90")).toMatchObject({ state: "succeeded" });
+  },
+);
