@@ -90,6 +90,11 @@ test("etcd: a missing server is a warning beside the others, and a hazard is rep
   ]);
 });
 
+test("etcd: a file that has outgrown the assumed quota shows how to state one", () => {
+  const [finding] = etcdFindings([server({ quota: { bytes: undefined, source: "assumed" } })]);
+  expect(finding?.message).toContain("quota unknown (a URL states one as ?quota=8GiB)");
+});
+
 const OTHER = {
   id: "8e9e",
   name: "m1",

@@ -70,7 +70,7 @@ class Survey {
     this.#pool = pool;
     this.#caller = caller;
     this.#options = options;
-    this.#reader = new ServerStatusReader(caller, options);
+    this.#reader = new ServerStatusReader(pool, caller, options);
   }
 
   async make(): Promise<EtcdClusterReport> {

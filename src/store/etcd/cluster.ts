@@ -67,7 +67,7 @@ export class Cluster {
     this.#caller = caller;
     this.#clock = options.clock;
     this.#options = options;
-    this.#servers = new ServerStatusReader(caller, options);
+    this.#servers = new ServerStatusReader(pool, caller, options);
   }
 
   /**

@@ -23,7 +23,8 @@ export interface EtcdOptions {
   /** Discover further members of the cluster. Default true. */
   readonly discover?: boolean | undefined;
   /**
-   * The value of `--quota-backend-bytes`. Default: as reported by the servers, else etcd's default.
+   * The value of `--quota-backend-bytes`; a lower one that the servers report takes precedence.
+   * Default: as reported by the servers, else etcd's default.
    */
   readonly quotaBytes?: number | undefined;
   /**

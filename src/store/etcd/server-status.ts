@@ -2,7 +2,7 @@ import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { StoreUsage } from "../upkeep.ts";
 import type { Caller, EtcdCall } from "./caller.ts";
-import type { Endpoint } from "./endpoints.ts";
+import type { Endpoint, EndpointPool } from "./endpoints.ts";
 import type { ResolvedEtcdOptions } from "./etcd-options.ts";
 import { hazardsOf } from "./hazards.ts";
 import { type EtcdMetrics, readMetrics } from "./metrics.ts";
@@ -41,11 +41,11 @@ export class ServerStatusReader {
     { readonly read: Promise<EtcdMetrics>; readonly until: number }
   >();
 
-  constructor(caller: Caller, options: ServerStatusOptions) {
+  constructor(pool: EndpointPool, caller: Caller, options: ServerStatusOptions) {
     this.#caller = caller;
     this.#clock = options.clock;
     this.#tls = options.tls;
-    this.#quotas = new QuotaReader({ ...options, given: options.quotaBytes });
+    this.#quotas = new QuotaReader(pool, { ...options, given: options.quotaBytes });
   }
 
   /** The server's raw status. @throws RpcError, or StoreClosedError */
@@ -66,14 +66,14 @@ export class ServerStatusReader {
     }
   }
 
-  /** Usage of the server; `undefined` if it has no quota. @throws like {@link ask} */
+  /** Usage of the server; `undefined` without a known quota. @throws like {@link ask} */
   async usage(endpoint: Endpoint, fresh: boolean): Promise<StoreUsage | undefined> {
     if (fresh) this.#metrics.delete(endpoint);
-    const { dbSize: fileBytes, dbSizeInUse, dbSizeQuota } = await this.ask(endpoint);
-    const { bytes } = await this.#quotas.of(endpoint, dbSizeQuota, dbSizeInUse);
+    const status = await this.ask(endpoint);
+    const { bytes } = await this.#quotas.of(endpoint, status);
     return bytes === undefined
       ? undefined
-      : { usedBytes: dbSizeInUse, fileBytes, quotaBytes: bytes };
+      : { usedBytes: status.dbSizeInUse, fileBytes: status.dbSize, quotaBytes: bytes };
   }
 
   /** The full status, for display. Never rejects. */
@@ -86,7 +86,7 @@ export class ServerStatusReader {
         version: status.version,
         dbSizeBytes: status.dbSize,
         dbSizeInUseBytes: status.dbSizeInUse,
-        quota: await this.#quotas.of(endpoint, status.dbSizeQuota),
+        quota: await this.#quotas.of(endpoint, status),
         leader: status.leader !== "0" && status.leader === status.header?.memberId,
         hasLeader: status.leader !== "0",
         learner: status.isLearner,

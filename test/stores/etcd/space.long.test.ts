@@ -55,6 +55,7 @@ const USAGE: readonly (readonly [string, { quotaBytes?: number; tls?: true }, st
   ["the server's metrics", { quotaBytes: 64 * MIB }, "", { bytes: 64 * MIB, source: "server" }],
   ["the same over TLS", { quotaBytes: 64 * MIB, tls: true }, "", { bytes: 64 * MIB }],
   ["the URL", {}, "quota=48MiB", { bytes: 48 * MIB, source: "url" }],
+  ["the server, below the URL", { quotaBytes: 64 * MIB }, "quota=8GiB", { bytes: 64 * MIB }],
   ["the server, which has none", { quotaBytes: -1 }, "", { bytes: undefined, source: "server" }],
 ];
 
@@ -110,7 +111,10 @@ for (const line of ETCD_LINES) {
     const early = await handle.result({ timeout: "3s" }).catch((error: unknown) => error);
     expect(early).toMatchObject({ code: "WAIT_TIMEOUT" });
     const [status] = await foreign.status();
-    expect(status).toMatchObject({ alarms: ["NOSPACE"] });
+    expect(status).toMatchObject({
+      alarms: ["NOSPACE"],
+      errors: [expect.stringContaining("NOSPACE")],
+    });
 
     await freeSpace(server, foreign, keys);
     expect(await handle.result({ timeout: HANG_MS })).toBe("kept");
