@@ -29,7 +29,7 @@ import type { Entry, Store } from "../store/store.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { type FindPublished, publishedOnce } from "../task/enqueue/published-definition.ts";
 import { dueRange, dueTime, idOfDueKey } from "../task/keys/keyspace.ts";
-import { DEFAULT_PRIORITY, isId } from "../task/keys/names.ts";
+import { DEFAULT_PRIORITY, isId, PRIORITY_MAX } from "../task/keys/names.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
 import { currentState, isDeferred } from "../task/records/current.ts";
 import { decodeDue } from "../task/records/decode.ts";
@@ -50,34 +50,41 @@ export async function runPromoter(beat: BeatDeps, signal: AbortSignal): Promise<
       await within(space.nextReading() ?? Promise.resolve(), { signals: [signal] });
     }
   };
-  let isSkipping = false;
+  // The stages whose entries are skipped until there is space. They keep their order.
+  const skipped = new Set<Stage>();
+  const skipIfNoSpace = (stage: Stage, rescan: () => void) => {
+    if (skipped.has(stage) || space.allows(stage)) return;
+    skipped.add(stage);
+    void untilAllowed(stage).then(() => {
+      skipped.delete(stage);
+      rescan();
+    });
+  };
   const index = {
     name: "promoter",
     range: dueRange,
     timeOf: dueTime,
     priorityOf: (entry: Entry) => readOr(entry, decodeDue)?.priority ?? DEFAULT_PRIORITY,
     handle: async (entries: readonly Entry[], now: number, rescan: () => void) => {
-      await untilAllowed("continue");
-      // A promotion adds a state record, which makes a small task a quarter larger. So a backlog of
-      // those could fill the store before any has run. They are skipped, and keep their order.
-      if (!isSkipping && !space.allows("queue")) {
-        isSkipping = true;
-        void untilAllowed("queue").then(() => {
-          isSkipping = false;
-          rescan();
-        });
-      }
-      return promote(store, isSkipping ? entries.filter((due) => !isNew(due, now)) : entries, now);
+      await untilAllowed("write");
+      skipIfNoSpace("queue", rescan);
+      skipIfNoSpace("continue", rescan);
+      const isAllowed = (due: Entry) => skipped.size === 0 || !skipped.has(stageOf(due, now));
+      return promote(store, entries.filter(isAllowed), now);
     },
   };
   await space.untilKnown();
   return runTimedIndex(beat.store, beat, index, signal);
 }
 
-/** Whether an entry holds a small task that has not begun. */
-function isNew(due: Entry, now: number): boolean {
+/** The stage of an entry's promotion, as far as the entry shows it. */
+function stageOf(due: Entry, now: number): Stage {
+  // A promotion adds a state record, which makes a small task a quarter larger. So a backlog of
+  // those could fill the store before any has run.
   const spec = copyIn(due, now);
-  return spec !== undefined && spec.parent === undefined;
+  if (spec) return spec.parent === undefined ? "queue" : "continue";
+  // A workflow that is being undone has the highest priority. Workers hold back any other task.
+  return readOr(due, decodeDue)?.priority === PRIORITY_MAX ? "write" : "continue";
 }
 
 /** Promotes the tasks of due entries. Returns whether all entries were handled. */

@@ -14,7 +14,7 @@ import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { adjustAdmission, CLOSE_SHARE } from "./admission.ts";
-import { fitsFile, isBelowMark, isQuotaExceeded, type SpaceReading, type Stage } from "./stages.ts";
+import { fitsFile, isBelowMark, reserveEndOf, type SpaceReading, type Stage } from "./stages.ts";
 
 /** How often whoever waits for space checks again. */
 export const SPACE_POLL_MS = 1_000;
@@ -94,7 +94,6 @@ export class SpaceGauge {
   }
 
   #hasSpace(reading: SpaceReading, stage: Stage, moreBytes: number): boolean {
-    if (isQuotaExceeded(reading)) return true;
     // New work would only add to the commits that wait.
     if (stage === "begin" && this.#waitingCommits > 0) return false;
     const bytes = this.#unmeasuredBytes + moreBytes;
@@ -151,10 +150,11 @@ export class SpaceGauge {
   }
 
   get #unmeasuredMax(): number {
-    if (!this.#reading || isQuotaExceeded(this.#reading)) return Number.POSITIVE_INFINITY;
+    if (!this.#reading) return Number.POSITIVE_INFINITY;
     const { quotaBytes, usedBytes } = this.#reading;
     const assumedFree = this.#wasSilent ? ASSUMED_FREE_SHARE * quotaBytes : quotaBytes;
-    return UNMEASURED_SHARE_MAX * Math.min(quotaBytes - usedBytes, assumedFree);
+    const freeBytes = Math.max(0, reserveEndOf(this.#reading) - usedBytes);
+    return UNMEASURED_SHARE_MAX * Math.min(freeBytes, assumedFree);
   }
 
   /** Measures well before the limit, so that commits seldom wait. */

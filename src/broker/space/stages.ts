@@ -7,11 +7,13 @@
  * filled the store while no process measured it, and their backlog must be able to run too. The
  * end of the reserve stays free, because a compaction needs space, and so the file outgrows its
  * content.
+ *
+ * A stated quota may be below the real one, so the store can outgrow it. The marks hold even then.
  */
 
 import { COMMIT_BYTES_MAX } from "../../store/limits.ts";
 import type { StoreUsage } from "../../store/upkeep.ts";
-import { hasBegun } from "../../task/records/current.ts";
+import { hasBegun, isUndoing } from "../../task/records/current.ts";
 import type { Counts, ReadyRecord } from "../../task/records/records.ts";
 import { CLOSE_SHARE } from "./admission.ts";
 
@@ -23,7 +25,7 @@ const RESERVE_SHARES = {
   begin: 0.2,
   /** A worker takes any other task, or a workflow starts a step: 88 %. */
   continue: 0.4,
-  /** A running attempt writes, or the Beat ends an overdue task: 92 %. */
+  /** A running attempt writes, a workflow is undone, or the Beat ends an overdue task: 92 %. */
   write: 0.6,
 } as const;
 
@@ -43,27 +45,35 @@ export function fileGapOf({ quotaBytes }: StoreUsage): number {
   return Math.min(COMMIT_BYTES_MAX, FILE_GAP_SHARE * quotaBytes);
 }
 
+/** The usage at which the reserve ends. A backlog beyond the quota gets the normal reserve. */
+export function reserveEndOf({ quotaBytes, closedAtBytes = 0 }: SpaceReading): number {
+  return closedAtBytes < quotaBytes ? quotaBytes : closedAtBytes + (1 - CLOSE_SHARE) * quotaBytes;
+}
+
 /** Whether the space in use, with `moreBytes`, is below the mark of this stage. */
 export function isBelowMark(stage: Stage, reading: SpaceReading, moreBytes = 0): boolean {
   const { usedBytes, quotaBytes, closedAtBytes = 0 } = reading;
   const reserveFrom = Math.max(CLOSE_SHARE * quotaBytes, closedAtBytes);
-  return usedBytes + moreBytes < reserveFrom + RESERVE_SHARES[stage] * (quotaBytes - reserveFrom);
+  const reserveBytes = reserveEndOf(reading) - reserveFrom;
+  return usedBytes + moreBytes < reserveFrom + RESERVE_SHARES[stage] * reserveBytes;
 }
 
 /** Whether etcd accepts `moreBytes`, which it adds to the file's size, however much is free. */
 export function fitsFile(usage: StoreUsage, moreBytes: number): boolean {
+  // Either etcd's own quota is higher, or etcd refuses writes itself.
+  if (usage.fileBytes > usage.quotaBytes) return true;
   return usage.fileBytes + moreBytes < usage.quotaBytes - fileGapOf(usage);
 }
 
-/** A file beyond the quota shows that the figure is wrong, or else etcd itself refuses writes. */
-export function isQuotaExceeded({ fileBytes, quotaBytes }: StoreUsage): boolean {
-  return fileBytes > quotaBytes;
+/** The stage of a workflow's next step. Undos go furthest, since its removal waits for them. */
+export function stageOfStep(counts: Partial<Counts>): Stage {
+  return isUndoing(counts) ? "write" : "continue";
 }
 
 /** The stage of a take. A step has begun with its workflow. */
 export function stageOfTake(
   { parent }: Pick<ReadyRecord, "parent">,
   counts: Partial<Counts> = {},
-): "begin" | "continue" {
-  return parent !== undefined || hasBegun(counts) ? "continue" : "begin";
+): Stage {
+  return parent !== undefined || hasBegun(counts) ? stageOfStep(counts) : "begin";
 }

@@ -11,8 +11,8 @@ import {
   fileGapOf,
   fitsFile,
   isBelowMark,
-  isQuotaExceeded,
   type Stage,
+  stageOfStep,
   stageOfTake,
 } from "../space/stages.ts";
 import { OPERATING_STEPS } from "./operating-steps.ts";
@@ -26,7 +26,7 @@ export async function whyNoSpace(
 ): Promise<WhyReason[]> {
   const admission = store.upkeep && (await store.get(ADMISSION_KEY));
   const usage = admission && (await store.upkeep?.usage());
-  if (!admission || !usage || isQuotaExceeded(usage)) return [];
+  if (!admission || !usage) return [];
   // A backlog of delayed tasks keeps the usage around their mark, on either side of it.
   const isBelow =
     stage === "queue"
@@ -48,7 +48,7 @@ export async function whyNoSpace(
 }
 
 function nextStageOf({ spec, state }: StoredTask): Stage {
-  if (state?.state === "running") return hasSteps(state) ? "continue" : "write";
+  if (state?.state === "running") return hasSteps(state) ? stageOfStep(state) : "write";
   const stage = stageOfTake(spec, state);
   const isDelayed = currentState(spec, state).state === "scheduled";
   return isDelayed && stage === "begin" ? "queue" : stage;

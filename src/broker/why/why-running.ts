@@ -21,6 +21,7 @@ import type { CancelRecord, FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
+import { stageOfStep } from "../space/stages.ts";
 import { template } from "./changes.ts";
 import { OPERATING_STEPS } from "./operating-steps.ts";
 import { because, type RedactTask, type WhyReason, withDetails, withStep } from "./reason.ts";
@@ -115,7 +116,8 @@ export async function whyRunning(
     const show = hasSteps(state) ? (`etask tasks tree ${id}` as const) : undefined;
     reasons.push(because("running", text, show ?? `etask tasks log ${id} --follow`));
     // No record shows that a handler waits before its first step.
-    if (noSpace.length === 0) reasons.push(...(await whyNoSpace(store, task, "continue")));
+    const stage = stageOfStep(state ?? {});
+    if (noSpace.length === 0) reasons.push(...(await whyNoSpace(store, task, stage)));
   }
   return hasWorker ? [...reasons, ...atNode] : [...atNode, ...reasons];
 }

@@ -107,7 +107,7 @@ export function obstacleTo(
   const { suspectOfOther } = here.probation;
   if (suspectOfOther && isSuspect(task.record))
     return besideSuspect(suspectOfOther, "suspected task");
-  if (isHeldAsNew(task, here)) return NO_SPACE;
+  if (waitsForSpace(task, here)) return NO_SPACE;
   if (idle && !here.hasHeadroom()) return NO_IDLE_HOST;
   return slotObstacle(task, here, tally) ?? strictRetryObstacle(task, here);
 }
@@ -134,13 +134,16 @@ export function queueObstacle(queue: string, here: StartDeps): StartObstacle | u
   const { suspect } = here.probation;
   if (suspect) return besideSuspect(suspect, "task");
   if (here.settings.of(queue).record.paused) return PAUSED;
-  if (!here.space.allows("continue")) return NO_SPACE;
+  if (!here.space.allows("write")) return NO_SPACE;
   return here.strictTakes.has(queue) ? TAKING : undefined;
 }
 
-/** Whether a task waits because it has not begun, and the store has no space for new work. */
-export function isHeldAsNew({ record }: ReadyEntry, { space }: Pick<StartDeps, "space">): boolean {
-  return !space.allows("begin") && stageOfTake(record, record) === "begin";
+/** Whether the store has no space for a task's stage of work. */
+export function waitsForSpace(
+  { record }: ReadyEntry,
+  { space }: Pick<StartDeps, "space">,
+): boolean {
+  return !space.allows(stageOfTake(record, record));
 }
 
 /**

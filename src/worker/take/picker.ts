@@ -20,7 +20,7 @@ import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
 import { idlePrefix, isIdleOrder, priorityTextIn } from "../../task/keys/ready-keys.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
-import { freeSlotsIn, isHeldAsNew, isStrict, obstacleTo, type StartDeps } from "./may-start.ts";
+import { freeSlotsIn, isStrict, obstacleTo, type StartDeps, waitsForSpace } from "./may-start.ts";
 import type { SlotTally } from "./slot-tally.ts";
 import type { KindAlternation, NextTask, TakingSource } from "./taking-source.ts";
 import type { TaskBatches } from "./task-batches.ts";
@@ -178,7 +178,7 @@ export class Picker {
     const followers = this.#deps.followers();
     if (this.#deps.space.allows("begin")) return followers;
     return followers.filter(({ queue, window: { head } }) => {
-      return !head || !isHeldAsNew(head, this.#deps) || isStrict(queue, this.#deps);
+      return !head || !waitsForSpace(head, this.#deps) || isStrict(queue, this.#deps);
     });
   }
 

@@ -311,7 +311,7 @@ test("work waits while the file is at the quota, and why and doctor advise a def
   await world.drive(handle.result({ timeout: "3s" }));
 });
 
-test("a quota that the store has outgrown is taken to be wrong, and holds up no work", async () => {
+test("a backlog that has outgrown a stated quota runs", async () => {
   await using world = createWorld();
   const job = defineTask({ name: "job", run: () => RESULT });
   const { app, quota } = await open(world, [job]);
@@ -319,6 +319,117 @@ test("a quota that the store has outgrown is taken to be wrong, and holds up no 
   quota.fillTo(1.2);
   await world.drive(app.createWorker().start());
   await world.drive(handle.result({ timeout: "3s" }));
+});
+
+test.each([
+  ["file", 0, 0.93],
+  ["content", 1.2, 1.33],
+])("a stated quota keeps its marks when the %s has outgrown it", async (_what, share, peakMax) => {
+  await using world = createWorld();
+  const crawl = defineTask({
+    name: "crawl",
+    async run(_: undefined, ctx) {
+      for (const _page of range(400)) await ctx.step("page", () => RESULT);
+    },
+  });
+  const { app, quota, why } = await open(world, [crawl]);
+  const handle = await world.drive(crawl.delay(undefined));
+  quota.fileBytes = 1.5 * QUOTA;
+  if (share > 0) quota.fillTo(share);
+  await world.drive(app.createWorker().start());
+  await world.clock.advance("5m");
+  expect(quota.peak).toBeGreaterThan(peakMax - 0.08);
+  expect(quota.peak).toBeLessThan(peakMax);
+  expect((await why(handle.id))[0]).toMatchObject({ code: "no-space" });
+});
+
+describe("workflows with undos that fill the store can be cancelled and removed", () => {
+  const ship = defineTask({ name: "ship", queue: "unserved", run: () => {} });
+
+  test.each<[string, { limit?: { running: number }; hasChild?: true; failsOnce?: true }]>([
+    ["plain ones", {}],
+    ["with a limit", { limit: { running: 10 } }],
+    ["whose undos wait for a child to stop", { hasChild: true }],
+    ["whose undos are retried", { failsOnce: true }],
+  ])("%s", async (_what, { limit, hasChild, failsOnce }) => {
+    await using world = createWorld();
+    const [tried, undone] = [new Set<string>(), new Set<string>()];
+    let pages = 0;
+    const crawl = defineTask({
+      name: "crawl",
+      ...(limit && { limit }),
+      async run(id: string, ctx) {
+        const undo = () => {
+          const isFirst = !tried.has(id);
+          tried.add(id);
+          if (failsOnce && isFirst) throw new Error("Not now.");
+          undone.add(id);
+        };
+        await ctx.step("reserve", () => {}, { undo, retry: { attempts: 2, delay: "20s" } });
+        if (id === "asleep") await (hasChild ? ctx.run(ship, undefined) : ctx.waitFor(go));
+        for (const _page of range(60)) {
+          await ctx.step("page", () => {
+            pages += 1;
+            return RESULT;
+          });
+        }
+      },
+    });
+    const { app, quota, stateOf } = await open(world, [crawl, ship]);
+    await world.drive(app.createWorker({ queues: ["default"], concurrency: 4 }).start());
+    await world.drive(crawl.delay("asleep", { id: "asleep" }));
+    await world.clock.advance("2m");
+    await world.drive(
+      Promise.all(["a", "b", "c", "d", "new"].map((id) => crawl.delay(id, { id }))),
+    );
+    await world.clock.advance("10m");
+    expect(quota.share).toBeGreaterThan(0.88);
+    const pagesBefore = pages;
+
+    const chosen = ["asleep", "a", "b"];
+    for (const id of chosen) await world.drive(app.tasks.cancel(id));
+    await world.clock.advance("1m");
+    expect(await Promise.all(chosen.map(stateOf))).toEqual(chosen.map(() => "cancelled"));
+    expect(undone).toEqual(new Set(chosen));
+    // Only the undos have passed the mark.
+    expect([pages, await stateOf("new")]).toEqual([pagesBefore, "pending"]);
+
+    for (const id of chosen) expect(await world.drive(app.tasks.remove(id))).toBe(true);
+    for (const id of ["c", "d"]) await world.drive(app.tasks.handle(id).result({ timeout: "10m" }));
+    expect(quota.peak).toBeLessThan(0.93);
+  });
+});
+
+test("an undo waits above 92 %, and why names the space only there", async () => {
+  await using world = createWorld();
+  const flow = defineTask({
+    name: "flow",
+    async run(_: undefined, ctx) {
+      await ctx.step("reserve", () => {}, { undo: () => {} });
+      await ctx.waitFor(go);
+    },
+  });
+  const { app, quota, fillTo, stateOf, why } = await open(world, [flow]);
+  const first = app.createWorker();
+  await world.drive(first.start());
+  const { id } = await world.drive(flow.delay(undefined));
+  await world.clock.advance("2m");
+  await fillTo(0.93);
+  await world.drive(first.stop());
+  await world.drive(app.tasks.cancel(id));
+  await world.drive(app.createWorker().start());
+  await world.clock.advance("1m");
+  const codes = async () => (await why(id)).map(({ code }) => code);
+  expect(await stateOf(id)).toBe("pending");
+  expect(await codes()).toContain("no-space");
+
+  await world.drive(app.queues.pause("default"));
+  quota.fillTo(0.9);
+  await world.clock.advance("10s");
+  expect(await codes()).not.toContain("no-space");
+  await world.drive(app.queues.resume("default"));
+  await world.clock.advance("10s");
+  expect(await stateOf(id)).toBe("cancelled");
 });
 
 test.each([

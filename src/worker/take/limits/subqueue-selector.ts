@@ -7,7 +7,7 @@
  * taken, it is moved out of the way, and the search goes on. So a search changes the table:
  *
  * - If a limit is exhausted, the subqueue is blocked until that limit may have a permit again.
- * - If the store has space only for work that has begun, it is blocked for a moment.
+ * - If the store has no space for the task, it is blocked for a moment.
  * - If another worker should take the task, the subqueue is left to the others.
  * - If the task has expired, or costs more than a whole budget, it is dropped from memory. When the
  *   budget is raised, the subqueues are listed again.
@@ -20,7 +20,7 @@ import { semaphoreOf } from "../../../task/keys/limit-keys.ts";
 import { priorityTextIn } from "../../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { YIELD_MS } from "../arbiter/arbiter.ts";
-import { isHeldAsNew } from "../may-start.ts";
+import { waitsForSpace } from "../may-start.ts";
 import { mayHavePermits } from "./keys-only.ts";
 import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
@@ -62,7 +62,7 @@ export class SubqueueSelector {
   /** The next task of one index. The result is cached until the index changes. */
   nextIn(index: SubqueueIndex<CachedSubqueue>): NextChoice | undefined {
     const cached = index.next;
-    if (cached && cached !== "none" && isHeldAsNew(cached.entry, this.#deps))
+    if (cached && cached !== "none" && waitsForSpace(cached.entry, this.#deps))
       index.next = undefined;
     index.next ??= this.#search(index) ?? "none";
     return index.next === "none" ? undefined : index.next;
@@ -124,7 +124,7 @@ export class SubqueueSelector {
     // `mayHavePermits` has just said no, but a rate limit has freed a permit since. A task without
     // its value cannot be taken, so check the subqueue again.
     if (subqueue.keysOnly) return "continue";
-    if (isHeldAsNew(head, this.#deps)) {
+    if (waitsForSpace(head, this.#deps)) {
       table.block(subqueue, { semaphore: SPACE, until: runtime.clock.now() + SPACE_POLL_MS });
       return "continue";
     }
