@@ -7,7 +7,7 @@
  * been compacted itself. So the work goes in rounds:
  *
  * 1. A round begins at the revision at which the usage is found above the mark.
- * 2. It waits until that revision is compacted, by whomever, and the usage has stopped falling.
+ * 2. It waits until anyone has compacted up to there, and the usage has stopped falling.
  * 3. It removes as much as was above the mark all the while.
  *
  * A usage below the mark ends the round at any point.
@@ -99,11 +99,12 @@ export class EarlyRemoval {
     return false;
   }
 
-  /** Whether the round's revision is compacted, and the usage no longer falls. */
+  /** Whether the history before the round is compacted, and the usage no longer falls. */
   async #hasSettled(round: Round, usedBytes: number): Promise<boolean> {
     const now = this.#runtime.clock.monotonic();
     const { settling } = round;
-    if (!settling && (await historyExists(this.#store, round.revision))) return false;
+    // A compaction keeps its own revision, and a full store may never get a later one.
+    if (!settling && (await historyExists(this.#store, round.revision - 1))) return false;
     if (settling && now - settling.at < SETTLE_MS) return false;
     if (settling && usedBytes >= settling.usedBytes) return true;
     round.settling = { usedBytes, at: now };

@@ -82,12 +82,12 @@ function beatOn(world: World) {
   const loops = [runSpaceWatch, runSweeper].map((loop) => loop(beat, ending.signal));
   return {
     async measures(share: number) {
+      await store.commit([{ guards: [], writes: [put("other", Buffer.alloc(0))] }]);
       usage.usedBytes = share * QUOTA;
       await world.clock.advance(60_000);
     },
     /** Compacts all history, after which the store reports these shares, one every 10 s. */
     async compactsTo(...shares: readonly number[]) {
-      await store.commit([{ guards: [], writes: [put("other", Buffer.alloc(0))] }]);
       world.storage.compact(world.storage.revision);
       for (const share of shares) {
         usage.usedBytes = share * QUOTA;

@@ -11,11 +11,13 @@ import { type App, createApp } from "../../../src/app/app.ts";
 import { runLoop } from "../../../src/base/async/loop.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
+import { runCompactor } from "../../../src/beat/compactor.ts";
 import { runSpaceWatch } from "../../../src/beat/space.ts";
 import { runWorkflowSweeper } from "../../../src/beat/sweeper.ts";
 import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { createFastClock } from "../../support/fast-clock.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
 
@@ -143,9 +145,11 @@ test("the Beat removes tasks that are kept for their ids, although etcd refuses 
   await using app = await open(server);
   await fill(app, server, {});
   const ending = new AbortController();
-  const runtime = { clock: createWrongClock(systemClock, 7_200_000), random: systemRandom };
-  const beat = { ...runtime, store: app.store, leader: "me" };
-  const watching = runLoop("space", runtime, ending.signal, (ends) => runSpaceWatch(beat, ends));
+  const runtime = { clock: createWrongClock(createFastClock(20), 7_200_000), random: systemRandom };
+  const beat = { ...runtime, store: app.store, leader: "me", options: { compactionMs: 180_000 } };
+  const loops = [runSpaceWatch, runCompactor].map((run) =>
+    runLoop(run.name, runtime, ending.signal, (ends) => run(beat, ends)),
+  );
   const isSwept = expect.poll(() => idsIn(app)).toEqual([]);
-  await Promise.all([watching, isSwept.finally(() => ending.abort())]);
+  await Promise.all([...loops, isSwept.finally(() => ending.abort())]);
 });
