@@ -143,6 +143,10 @@ test("the Beat sweeps past a large workflow, which goes once the quota is raised
 test("the Beat removes tasks that are kept for their ids, although etcd refuses writes", async () => {
   await using server = await startEtcd({ quotaBytes: 8 * MIB });
   await using app = await open(server);
+  // Half of the quota, which no compaction frees.
+  for (let index = 0; index < 8; index += 1) {
+    await app.store.commit([{ guards: [], writes: [put(`kept/${index}`, FILLER)] }]);
+  }
   await fill(app, server, {});
   const ending = new AbortController();
   const runtime = { clock: createWrongClock(createFastClock(20), 7_200_000), random: systemRandom };
