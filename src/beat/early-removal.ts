@@ -104,7 +104,8 @@ export class EarlyRemoval {
     const now = this.#runtime.clock.monotonic();
     const { settling } = round;
     // A compaction keeps its own revision, and a full store may never get a later one.
-    if (!settling && (await historyExists(this.#store, round.revision - 1))) return false;
+    const before = Math.max(1, round.revision - 1);
+    if (!settling && (await historyExists(this.#store, before))) return false;
     if (settling && now - settling.at < SETTLE_MS) return false;
     if (settling && usedBytes >= settling.usedBytes) return true;
     round.settling = { usedBytes, at: now };

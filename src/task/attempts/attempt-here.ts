@@ -18,7 +18,7 @@ export interface HandlerHere {
 
 /** An attempt whose handler may enqueue tasks. */
 export interface EnqueuingAttempt {
-  /** The running code as the caller of an enqueue; `undefined` unless that is into its own store. */
+  /** The running code as the caller of an enqueue; `undefined` unless `store` is its own. */
   callerInto(store: Store): EnqueueCaller | undefined;
 }
 

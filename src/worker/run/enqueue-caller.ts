@@ -1,7 +1,7 @@
 /**
  * Describes a handler to the producer, so that trouble in its own store does not fail it:
  *
- * - Its enqueues wait through an outage (`broker/enqueue/waiting-store.ts`).
+ * - Its enqueues wait through an outage (`broker/enqueue/outage-wait.ts`).
  * - A nearly full store accepts a few tasks for each step of a workflow, as it accepts children.
  *   Workers hold a workflow before its next step if space runs out. Nothing would hold a loop
  *   within one step, or a handler without steps.

@@ -17,7 +17,7 @@ import {
 import { openMemoryStore } from "../../../src/store/memory/index.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
-import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
+import { StoreFullError } from "../../../src/store/store-errors.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
 import { HISTORY_NOTES_KEY } from "../../../src/task/steps/step-record.ts";
 import { createVirtualClock, testApp } from "../../../src/testing/index.ts";
@@ -32,7 +32,7 @@ class RefusingStore extends PassingStore {
   override async commit(parts: readonly Part[]) {
     const { refused } = this;
     if (refused && parts.some(({ writes }) => writes.some(({ key }) => key.includes(refused))))
-      throw new StoreUnavailableError("Refused.", "no");
+      throw new StoreFullError("Refused.", "no");
     return this.below.commit(parts);
   }
 }
