@@ -15,9 +15,6 @@ import type { KeyRange } from "./range.ts";
 import type { Entry, PartResult, RangeOptions, RangePage, Store } from "./store.ts";
 import { StoreUnavailableError } from "./store-errors.ts";
 
-/** Deals with the `error` of a request, which it may make again. */
-export type Repeat = <T>(request: () => Promise<T>, error: unknown) => Promise<T>;
-
 /**
  * Forwards calls to the store `below` until `signal` aborts. After that, pending calls reject and
  * no new call starts. A commit that was already sent cannot be taken back and may still apply, so
@@ -25,15 +22,12 @@ export type Repeat = <T>(request: () => Promise<T>, error: unknown) => Promise<T
  */
 export class BoundedStore extends PassingStore {
   readonly signal: AbortSignal | undefined;
-  /** Set for a caller who waits longer than the store's own retries. */
-  readonly repeat: Repeat | undefined;
   /** Whether any commit has been passed to the store. */
   #hasSentCommit = false;
 
-  constructor(below: Store, signal?: AbortSignal, repeat?: Repeat) {
+  constructor(below: Store, signal?: AbortSignal) {
     super(below);
     this.signal = signal;
-    this.repeat = repeat;
   }
 
   override get(key: string): Promise<Entry | undefined> {
@@ -57,9 +51,7 @@ export class BoundedStore extends PassingStore {
    * @throws StoreUnavailableError (`STORE_UNAVAILABLE`)
    */
   until<T>(act: () => Promise<T>): Promise<T> {
-    const { signal, repeat } = this;
-    const request = signal ? () => this.#until(signal, act) : act;
-    return repeat ? request().catch((error: unknown) => repeat(request, error)) : request();
+    return this.signal ? this.#until(this.signal, act) : act();
   }
 
   async #until<T>(signal: AbortSignal, act: () => Promise<T>): Promise<T> {

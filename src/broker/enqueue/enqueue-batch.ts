@@ -14,6 +14,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import type { BoundedStore } from "../../store/bounded-store.ts";
+import type { Part } from "../../store/part.ts";
 import type { PartResult } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/define/claim.ts";
@@ -29,6 +30,7 @@ import {
   type EnqueueExtras,
   type EnqueueReceipt,
   enqueuePart,
+  ownResult,
   receiptOf,
 } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
@@ -39,15 +41,17 @@ const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError, Pa
 /** What the producer supplies to send a batch. */
 export interface EnqueueBatchDeps {
   readonly store: BoundedStore;
-  readonly extras: EnqueueExtras;
   /** Enqueues one task, whatever its claim. */
-  readonly enqueueOne: (encoded: EncodedSpec, store: BoundedStore) => Promise<EnqueueReceipt>;
-  /** Calls `send` after earlier calls for these tasks, made in SQL transactions, took effect. */
-  readonly afterRequests: <T>(
-    specs: readonly EncodedSpec[],
-    send: (store: BoundedStore) => Promise<T>,
-  ) => Promise<T>;
+  readonly enqueueOne: (encoded: EncodedSpec, ...via: Parameters<Send>) => Promise<EnqueueReceipt>;
+  /**
+   * Calls `send` after earlier calls for these tasks, made in SQL transactions, took effect. For a
+   * handler, it calls `send` again during an outage.
+   */
+  readonly deliver: (specs: readonly EncodedSpec[], send: Send) => Promise<void>;
 }
+
+/** Writes tasks to this view of the store. */
+export type Send<T = void> = (store: BoundedStore, extras: EnqueueExtras) => Promise<T>;
 
 /** Calls `act` with a store whose calls are bounded by `wait`. */
 export type WithBoundedStore = <T>(
@@ -117,10 +121,16 @@ export class EnqueueBatch {
       if (error) return { error };
       warnOfOtherInput(deps.store, spec, first);
     }
-    const send = async (store: BoundedStore) =>
-      (await this.#sendTogether(store, deps.extras)) ??
-      (await this.#sendSingly({ ...deps, store }));
-    return deps.afterRequests(this.#specs, send).catch((error: unknown) => ({ error }));
+    const send: Send = async (store, extras) => {
+      const failure =
+        (await this.#sendTogether(store, extras)) ??
+        (await this.#sendSingly((encoded) => deps.enqueueOne(encoded, store, extras)));
+      if (failure) throw failure.error;
+    };
+    return deps.deliver(this.#specs, send).then(
+      () => undefined,
+      (error: unknown) => ({ error }),
+    );
   }
 
   /** Sends, in bulk, the unconfirmed tasks that have no claim or are the first with theirs. */
@@ -130,29 +140,34 @@ export class EnqueueBatch {
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
     });
     if (toSend.length === 0) return undefined;
-    const parts = toSend.map((index) => {
-      const { spec, bytes, isAdmitted } = this.#encoded(index);
-      return enqueuePart(spec, bytes, { isAdmitted });
-    });
+    const parts = toSend.map((index) =>
+      enqueuePart(this.#spec(index), this.#encoded(index).bytes, extras),
+    );
     const { outcomes, error } = await commitBulk(store, parts, extras.layoutCheck);
     let failure: EnqueueFailure = error === undefined ? undefined : { error };
     for (const [at, outcome] of outcomes.entries()) {
       const index = toSend[at] as number;
-      if (outcome.kind === "missing") this.#noteUnconfirmed(index, outcome.applied);
-      else if (outcome.result.applied) this.#confirm(index, outcome.result);
-      else failure = (await this.#readRefusal(store, index, outcome.result)) ?? failure;
+      if (outcome.kind === "missing") {
+        this.#noteUnconfirmed(index, outcome.applied);
+        continue;
+      }
+      const result = ownResult(parts[at] as Part, outcome.result);
+      if (result.applied) this.#confirm(index, result);
+      else failure = (await this.#readRefusal(store, index, result)) ?? failure;
     }
     this.#tally.flush();
     return failure;
   }
 
   /** Sends each task that is still unconfirmed by itself. Starts no more after a failure. */
-  async #sendSingly({ enqueueOne, store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
+  async #sendSingly(
+    enqueueOne: (encoded: EncodedSpec) => Promise<EnqueueReceipt>,
+  ): Promise<EnqueueFailure> {
     let failure: EnqueueFailure;
     const send = async (index: number) => {
       if (failure) return;
       try {
-        this.#receipts[index] = await enqueueOne(this.#encoded(index), store);
+        this.#receipts[index] = await enqueueOne(this.#encoded(index));
         this.#maybeStored.delete(index);
       } catch (error) {
         failure ??= { error };

@@ -25,7 +25,13 @@ import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import { readClaimHolder, readOrRestoreClaim, requireJoinable } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisePriorityPart } from "../moves/edit.ts";
-import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
+import {
+  type EnqueueExtras,
+  type EnqueueReceipt,
+  enqueuePart,
+  nearlyFull,
+  ownResult,
+} from "./enqueue.ts";
 import { replacePart } from "./replace.ts";
 import type { EncodedSpec } from "./spec.ts";
 
@@ -39,9 +45,9 @@ export async function enqueueClaimed(
   store: Store,
   clock: Clock,
   encoded: EncodedSpec,
-  { requestDeletion, layoutCheck }: EnqueueExtras,
+  { requestDeletion, layoutCheck, isAdmitted }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
-  const { spec, bytes, isAdmitted } = encoded;
+  const { spec, bytes } = encoded;
   /** The claim that the next try overwrites. The first try expects none. */
   let expectedClaim: Entry | undefined;
   let wasResent = false;
@@ -49,10 +55,10 @@ export async function enqueueClaimed(
     const expectedRevision = expectedClaim?.modRevision ?? 0;
     const part =
       spec.replace && expectedClaim
-        ? await replacePart(store, encoded, expectedClaim, clock.now())
+        ? await replacePart(store, encoded, expectedClaim, clock.now(), isAdmitted)
         : enqueuePart(spec, bytes, { staleClaim: expectedRevision, isAdmitted });
     const [result] = await commitWith(store, [part], requestDeletion?.(spec.id), layoutCheck());
-    const { applied, revision, reads, resent = false } = result as PartResult;
+    const { applied, revision, reads, resent = false } = ownResult(part, result as PartResult);
     wasResent ||= resent;
     if (applied) return { id: spec.id, revision, created: true };
     // The part has three guards that can fail: the id is free, the claim is as expected, and the

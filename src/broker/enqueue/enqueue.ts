@@ -10,6 +10,7 @@ import type { Events } from "../../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../../base/events/events.ts";
 import type { Extras, ExtrasFor } from "../../store/extras.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
+import { isOwnValue } from "../../store/resolving-store.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import {
   asUnknown,
@@ -47,6 +48,8 @@ export interface EnqueueExtras {
   readonly requestDeletion?: ExtrasFor;
   /** Added only to a part that creates a task: the check that the store's format is supported. */
   readonly layoutCheck: () => Extras | undefined;
+  /** A nearly full store accepts the tasks, as a part of work in progress. */
+  readonly isAdmitted?: boolean;
   /**
    * Set if the commits are only collected in memory (a "draft"), to be stored later as one. The
    * enqueue then counts only once the draft is applied.
@@ -107,6 +110,13 @@ export function enqueuePart(
   }
   if (spec.tags) writes.push(...tagWrites(spec));
   return { guards, writes, otherwise, witness: key };
+}
+
+/** Counts a refusal as applied if it has found this very task, which an earlier try has stored. */
+export function ownResult(part: Part, result: PartResult): PartResult {
+  const [existing] = result.reads;
+  if (result.applied || !existing || !isOwnValue(part, existing)) return result;
+  return { applied: true, revision: existing.modRevision, reads: [] };
 }
 
 /**

@@ -2,36 +2,43 @@
  * Lets a handler's enqueue wait through an outage of its own store, as the record of a step does.
  * Otherwise a step would fail, and its workflow run the undos, although the worker's lease holds.
  *
- * Each try sends the same parts, so that their witnesses show whether a lost one was applied. The
- * first try is that of any other caller. Nothing waits for space: the handlers would hold the slots
- * in which the backlog has to run.
+ * Each try sends the same tasks under the same ids, and is that of any other caller. So no lock or
+ * slot is held between two tries. Nothing waits for space: the handlers would hold the slots in
+ * which the backlog has to run.
  */
 import type { Runtime } from "../../base/async/loop.ts";
-import { within } from "../../base/async/within.ts";
-import { isEtaskError } from "../../base/errors.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { givenUp, type Repeat } from "../../store/bounded-store.ts";
-import { asUnknown } from "../../store/store-errors.ts";
+import { BoundedStore } from "../../store/bounded-store.ts";
+import { asUnknown, isUnavailable } from "../../store/store-errors.ts";
 import type { EnqueueCaller } from "../../task/attempts/attempt-here.ts";
+import { isEncodeFailure } from "../../task/codec/coder.ts";
 
-/** Repeats a request until the store answers, `signal` aborts, or the caller is aborted or ends. */
-export function throughOutage(
+/** Calls `act` until the store answers, the call times out, or the caller is aborted or ends. */
+export async function throughOutage<T>(
   caller: EnqueueCaller,
   runtime: Runtime,
-  signal: AbortSignal | undefined,
-): Repeat {
+  store: BoundedStore,
+  act: (store: BoundedStore) => Promise<T>,
+): Promise<T> {
+  let mayHaveLanded = false;
   const waitsAfter = (error: unknown) => {
-    if (!isEtaskError(error) || error.code !== "STORE_UNAVAILABLE") return false;
-    return !signal?.aborted && !caller.hasEnded && !caller.signal.aborted;
+    // A codec may refuse one value for ever, and no loss of the lease would end that wait.
+    if (!isUnavailable(error) || error.code === "STORE_FULL" || isEncodeFailure(error))
+      return false;
+    mayHaveLanded ||= error.applied === "unknown";
+    return !store.signal?.aborted && !caller.hasEnded && !caller.signal.aborted;
   };
-  return async (request, error) => {
+  try {
+    return await act(store);
+  } catch (error) {
     if (!waitsAfter(error)) throw error;
-    const ends = signal ? AbortSignal.any([caller.signal, signal]) : caller.signal;
-    const again = async () => (waitsAfter(error) ? { value: await request() } : undefined);
-    const answered = untilAnswered(again, runtime, ends, waitsAfter);
-    const answer = await within(answered, { signals: [ends] });
-    if (answer) return answer.value;
-    // A try may still be under way.
-    throw signal?.aborted ? givenUp(signal, "unknown") : asUnknown(error);
-  };
+  }
+  // An abort cuts only the further tries short.
+  const ends = store.signal ? AbortSignal.any([caller.signal, store.signal]) : caller.signal;
+  const bounded = new BoundedStore(store, ends);
+  try {
+    return await untilAnswered(() => act(bounded), runtime, ends, waitsAfter);
+  } catch (error) {
+    throw mayHaveLanded ? asUnknown(error) : error;
+  }
 }

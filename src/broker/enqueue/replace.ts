@@ -46,9 +46,10 @@ import type { EncodedSpec } from "./spec.ts";
  */
 export async function replacePart(
   store: Store,
-  { spec: requested, caller, isAdmitted }: EncodedSpec,
+  { spec: requested, caller }: EncodedSpec,
   entry: Entry,
   now: number,
+  isAdmitted = false,
 ): Promise<Part> {
   const { key: claim, modRevision } = entry;
   const holder = await readClaimHolder(store, entry, now);

@@ -59,7 +59,6 @@ import {
 import { beginRun } from "../retry/begin-run.ts";
 import type { RunCause } from "../retry/next-run.ts";
 import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
-import type { EncodedSpec } from "./spec.ts";
 
 /** How long after the call the Beat first checks whether the signal was read. */
 const FIRST_CHECK_MS = 1_000;
@@ -97,15 +96,14 @@ export function requireStartable({ name, claim }: EnqueueRequest): void {
   }
 }
 
-/** `call` describes the task that the call would create; see `BaseTask.signalOrStart`. */
+/** `spec` describes the task that the call would create; see `BaseTask.signalOrStart`. */
 export async function signalOrStart(
   store: Store,
   clock: Clock,
-  call: EncodedSpec,
+  spec: SpecRecord,
   signal: SentSignal,
-  { requestDeletion, layoutCheck }: EnqueueExtras,
+  { requestDeletion, layoutCheck, isAdmitted = false }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
-  const { spec } = call;
   const { id } = spec;
   const sentKey = keyOfSent(id, signal);
   // A task that loops with `again()` may change faster than this can read and commit. After
@@ -126,7 +124,7 @@ export async function signalOrStart(
     const state = currentState(task?.spec ?? spec, task?.state);
     const created = !task || isFinal(state.state);
     const base = created
-      ? await startPart(store, clock, call, read)
+      ? await startPart(store, clock, spec, read, isAdmitted)
       : { guards: taskAsRead(read), writes: [] };
     if (!base) return AGAIN;
     const at = clock.now();
@@ -166,8 +164,9 @@ async function requireAddressee(store: Store, spec: SpecRecord, { spec: existing
 async function startPart(
   store: Store,
   clock: Clock,
-  { spec: call, isAdmitted }: EncodedSpec,
+  call: SpecRecord,
   read: TaskRecords,
+  isAdmitted: boolean,
 ): Promise<Part | undefined> {
   const { id, task } = read;
   if (task?.state?.state === "failed") {

@@ -100,6 +100,14 @@ export class SpaceGauge {
     return isBelowMark(stage, reading, bytes + this.#wasteBytes) && fitsFile(reading, bytes);
   }
 
+  /** Counts bytes that are written past {@link guard}, if they fit at this stage. Never waits. */
+  claim(stage: Stage, bytes: number): boolean {
+    if (!this.#mayHaveQuota) return true;
+    const fits = this.#fits(bytes) && this.allows(stage, bytes);
+    if (fits) this.#count(bytes);
+    return fits;
+  }
+
   /**
    * Resolves after the next measurement, and starts one if any work may be waiting for it.
    * `undefined` if there is nothing to wait for. Never rejects.

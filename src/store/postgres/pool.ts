@@ -285,8 +285,8 @@ export class Pool {
     const now = this.#clock.monotonic();
     const isRefusal = lacksConnection(error) || isProxyFailure(error);
     if (isRefusal) this.#refusal = { error, at: now };
-    // If we have connections already, waiters can wait for those.
-    if (isRefusal && this.#takenCount + this.#idle.length > 0) this.#fullUntil = now + FULL_MS;
+    // If we have connections already, or a slow login holds one, waiters can wait for those.
+    if (isRefusal && this.#remaining < this.#size.max) this.#fullUntil = now + FULL_MS;
     else this.#failWaiting(error);
   }
 

@@ -27,8 +27,8 @@ export interface EnqueueCaller {
   readonly signal: AbortSignal;
   /** Whether its attempt or try has ended. */
   readonly hasEnded: boolean;
-  /** Counts these tasks as work in progress, which a nearly full store accepts, if they are few. */
-  admit(count: number): boolean;
+  /** Whether a nearly full store is to accept tasks of these sizes. If so, they are counted. */
+  admit(sizes: readonly number[]): boolean;
 }
 
 /** The async context of handlers. */

@@ -26,6 +26,13 @@ const ABSENT = "undefined";
 const NO_CODEC =
   "it has no codec. Pass the codec to createApp or serveAgent, and --app to commands.";
 
+const ENCODE_FAILURES = new WeakSet<object>();
+
+/** Whether an error that says `STORE_UNAVAILABLE` comes from the codec, and not from the store. */
+export function isEncodeFailure(error: object): boolean {
+  return ENCODE_FAILURES.has(error);
+}
+
 /** Work in progress; `undefined` if it is already done, as with a synchronous codec. */
 export type Pending = Promise<unknown> | undefined;
 
@@ -86,7 +93,9 @@ export class Coder {
     };
     return this.#call(() => this.#codec?.encode?.(bytes, task), store)?.catch((cause: unknown) => {
       const text = `The codec could not encode the data of a task ${name}: ${textOf(cause)}`;
-      throw this.#report(new StoreUnavailableError(text, "no", cause));
+      const error = new StoreUnavailableError(text, "no", cause);
+      ENCODE_FAILURES.add(error);
+      throw this.#report(error);
     });
   }
 

@@ -31,8 +31,6 @@ export interface EnqueueRequest {
   readonly byUndo?: true;
   /** With `unique`: the id of the task whose handler makes the call. It is not stored. */
   readonly caller?: string;
-  /** @internal A nearly full store accepts the task, as work in progress. It is not stored. */
-  readonly isAdmitted?: true;
   /** The call may store its input without the workers' codec. It is not stored. */
   readonly allowPlain?: true;
   /** The caller's transaction, as it was given. */

@@ -27,6 +27,7 @@ import { isUndoing } from "../../task/records/current.ts";
 import { AttemptContext, type ContextRun } from "../run/attempt-context.ts";
 import { checkedInput } from "../run/call-handler.ts";
 import { earlierCallGotFurther, pauseAfterThrow } from "../steps/engine/pause.ts";
+import { readStandInsIn } from "../steps/engine/step-results.ts";
 import { EnqueueNotes } from "../steps/enqueues/enqueue-notes.ts";
 import { type NotingRun, ReplayableHandler } from "../steps/enqueues/replayable-handler.ts";
 import { recordedValues, withRecorded } from "../steps/generated-input.ts";
@@ -79,6 +80,7 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
   const result = await running;
   // A handler that asks to run later has not ended, so it cannot have skipped a step by returning.
   if (!isSnooze(result) && !isRetryAt(result)) await host.workflow.checkEarlyReturn();
+  readStandInsIn(host.workflow, result);
   if (host.workflow.misuse) throw host.workflow.misuse;
 }
 

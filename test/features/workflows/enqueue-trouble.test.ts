@@ -1,12 +1,13 @@
 /** Trouble in its own store does not fail a handler that enqueues. */
 import { describe, expect, test } from "vitest";
-import { defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
+import { type AppOptions, defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { createResolvingStore } from "../../../src/store/resolving-store.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { StoreFullError, StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { ADMISSION_KEY } from "../../../src/task/keys/keyspace.ts";
 import { holdStore } from "../../support/held-store.ts";
+import { SmallQuota } from "../../support/small-quota.ts";
 import { TroubledStore, troubledApp, writtenKeys } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -18,8 +19,10 @@ const codeOf = (error: { code: string; cause?: { code: string } }) =>
 
 type Code = (ctx: TaskContext, trouble: Promise<void>) => Promise<unknown>;
 
+type Setting = Pick<AppOptions, "codec"> & { isWorkflow?: boolean; leaseTtl?: string };
+
 /** Starts a paid order, whose `code` awaits `trouble` before it enqueues. */
-async function paid(code: Code, { isWorkflow = true, leaseTtl = "2m" } = {}) {
+async function paid(code: Code, { isWorkflow = true, leaseTtl = "2m", ...options }: Setting = {}) {
   const world = createWorld();
   const did: string[] = [];
   const trouble = Promise.withResolvers<void>();
@@ -33,13 +36,14 @@ async function paid(code: Code, { isWorkflow = true, leaseTtl = "2m" } = {}) {
   const held = holdStore(TroubledStore);
   // As every store that is opened by its URL, it repeats a commit for 9 s.
   const decorate = (inner: Store) => createResolvingStore(held.decorate(inner), world);
-  const app = await world.app([order, receipt], { beat: false, decorate });
+  const app = await world.app([order, receipt], { beat: false, decorate, ...options });
   const { store } = held;
-  await world.drive(app.createWorker({ queues: ["default"], leaseTtl }).start());
+  const worker = app.createWorker({ queues: ["default"], leaseTtl });
+  await world.drive(worker.start());
   const handle = await world.drive(order.delay(undefined));
   await world.clock.advance("1s");
   return {
-    ...{ world, app, store, handle, did },
+    ...{ world, app, worker, store, handle, did },
     goOn: trouble.resolve,
     async outage(duration: `${number}s`) {
       store.away = true;
@@ -179,6 +183,41 @@ describe("an outage", () => {
     expect(await order.outcome()).toMatchObject({ result: "STORE_UNAVAILABLE" });
   });
 
+  test("a worker stops in time, although a free slot could begin the task at once", async () => {
+    await using order = await paid(inStep(() => receipt.delay(1, { queue: "default" })));
+    const error = new StoreUnavailableError("The store is away.", "no");
+    order.store.trouble = (parts) =>
+      writtenKeys(parts).some((key) => key.endsWith("#spec")) ? { at: "before", error } : undefined;
+    order.goOn();
+    await order.world.clock.advance("1s");
+    const since = order.world.clock.now();
+    await order.world.drive(order.worker.stop());
+    expect(order.world.clock.now() - since).toBeLessThan(35_000);
+  });
+
+  test("a call outside of handlers does not inherit the wait through a key", async () => {
+    const debounced = () => receipt.delay(1, { debounce: { key: "one", wait: "1h" } });
+    await using order = await paid(inStep(debounced));
+    await order.outage("1s");
+    order.store.away = true;
+    const since = order.world.clock.now();
+    expect(await order.world.drive(debounced().catch(codeOf))).toBe("STORE_UNAVAILABLE");
+    expect(order.world.clock.now() - since).toBeLessThan(30_000);
+    order.store.away = false;
+  });
+
+  test("no call waits for a codec that refuses its input", async () => {
+    const encode = (bytes: Uint8Array, { name }: { name: string }) => {
+      if (name === "receipt") throw new Error("The tenant's key is deleted.");
+      return bytes;
+    };
+    const codec = { encode, decode: (bytes: Uint8Array) => bytes };
+    const code = inStep(() => receipt.delay(1).catch(codeOf));
+    await using order = await paid(code, { codec });
+    order.goOn();
+    expect(await order.outcome()).toMatchObject({ result: "STORE_UNAVAILABLE", receipts: 0 });
+  });
+
   test("no call waits for space", async () => {
     await using order = await paid(inStep(() => receipt.delay(1).catch(codeOf)));
     const error = new StoreFullError("The disk is full.", "no");
@@ -226,5 +265,53 @@ describe("a nearly full store", () => {
     );
     await order.fill();
     expect(await order.outcome()).toMatchObject({ result: ["STORE_NEARLY_FULL"] });
+  });
+});
+
+describe("a store with a quota", () => {
+  const QUOTA = 4_000_000;
+  const LARGE = "x".repeat(10_000);
+
+  /** Starts `count` workflows, and lets them enqueue once the store is filled to `share`. */
+  async function enqueueAt(share: number, count: number, hasUndo: boolean, inputs: string[]) {
+    await using world = createWorld();
+    const quota = new SmallQuota(world, QUOTA);
+    const filled = Promise.withResolvers<void>();
+    const item = defineTask({ name: "item", queue: "items", run: (_: string) => {} });
+    const order = defineTask({
+      name: "order",
+      async run(_: number, ctx) {
+        await ctx.step("charge", () => {}, hasUndo ? { undo: () => {} } : {});
+        await ctx.step("wait", () => filled.promise);
+        // The record of that step makes the worker measure the store.
+        await ctx.step("pack", () => world.clock.sleep(2_000));
+        return item.delayMany(inputs).then(() => "sent", codeOf);
+      },
+    });
+    const app = await world.app([order, item], { decorate: quota.decorate });
+    await world.drive(app.createWorker({ queues: ["default"], concurrency: count }).start());
+    const handles = await world.drive(order.delayMany(range(count)));
+    await world.clock.advance("1s");
+    for (const next of [0.805, share]) {
+      quota.fillTo(next);
+      await world.clock.advance("1m");
+    }
+    filled.resolve();
+    const results = await world.drive(Promise.all(handles.map((handle) => handle.result())));
+    return { results: new Set(results), peak: quota.peak };
+  }
+
+  test.each([
+    [0.81, false, "sent"],
+    [0.83, false, "STORE_NEARLY_FULL"],
+    [0.87, true, "sent"],
+  ])("at %d, a workflow with undos: %s, gets %s", async (share, hasUndo, result) => {
+    expect((await enqueueAt(share, 1, hasUndo, ["small"])).results).toEqual(new Set([result]));
+  });
+
+  test("many workflows that enqueue at once do not fill it", async () => {
+    const { results, peak } = await enqueueAt(0.81, 20, true, Array(10).fill(LARGE));
+    expect(results).toEqual(new Set(["sent", "STORE_NEARLY_FULL"]));
+    expect(peak).toBeLessThan(0.92);
   });
 });
