@@ -28,8 +28,12 @@ test.each([
   ["[1, 2, ]", "line 1, column 6: trailing comma"],
   ['{\n  // why\n  "a": 1\n}', "line 2, column 3: comments are not allowed"],
   ['{"a": 1 /* one */}', "line 1, column 9: comments are not allowed"],
-  ['{\n  "a": "b\n}', "line 2, column 8: unterminated string"],
-  ['{\n  "a: 1,\n  "b": 2\n}', "line 2, column 3: unterminated string"],
+  ['{\n  "a": "b\n}', "line 2, column 8: unterminated string; write a line break in it as \\n"],
+  [
+    '{\n  "a: 1,\n  "b": 2\n}',
+    "line 2, column 3: unterminated string; write a line break in it as \\n",
+  ],
+  ['{"a": True}', 'line 1, column 7: "True" is not JSON; write true, false or null'],
   ["{a: 1}", 'line 1, column 2: "a" is not JSON; property names and strings need double quotes'],
   [
     "{'a': 1}",
