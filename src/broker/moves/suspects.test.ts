@@ -41,7 +41,7 @@ test("suspects: whoever is alone fails the third time, the one that was last the
   expect(failsAfter("t", KILLED)).toBe(5);
   expect(failsAfter("beside", KILLED)).toBe(10);
   expect(failsAfter("t", { ...KILLED, taskCount: 1, beside: "tasks" })).toBe(5);
-  expect(failsAfter("t", { ...KILLED, taskCount: 1, beside: "suspects" })).toBe(10);
+  expect(failsAfter("t", { ...KILLED, taskCount: 1, beside: "suspects" })).toBe(7);
   const alone = { ...KILLED, taskCount: 1 };
   expect(failsAfter("t", { ...alone, overtakenBy: "suspects" })).toBe(10);
   expect(failsAfter("t", { ...alone, overtakenBy: "tasks" })).toBe(5);

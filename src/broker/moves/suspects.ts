@@ -33,15 +33,11 @@ const STARTED_LAST_MAX = 3;
 /** A group of new suspects may fill this fraction (1/32) of a worker's slots. */
 const GROUPS = 32;
 
-/** How long a new suspect runs alone. */
+/** How long a new suspect runs alone, and the most to which that time grows. */
 const ALONE_MS = 10_000;
-/** The most to which that time grows. */
-export const ALONE_MS_MAX = 160_000;
+const ALONE_MS_MAX = 160_000;
 
-/**
- * What the other workers of a process held when one of them took a suspect, or took later. A held
- * suspect that has survived the longest probation counts as an ordinary task.
- */
+/** What the other workers of a process held when one of them took a suspect, or took later. */
 export type Beside = "tasks" | "suspects";
 
 /** How a dead worker ended, and the tasks that it held. */
@@ -96,7 +92,8 @@ export function blameFor(
   // One worker lets its suspects take turns at being last (`startedTogether`). Several may start
   // theirs in the same order each time, so being last counts only once the suspects before it have
   // had the longest probation in which to kill the process.
-  const wasLastTooOften = beside !== "suspects" && timesStartedLast >= STARTED_LAST_MAX;
+  const isOrderTelling = beside !== "suspects" || aloneMs({ lost: before.losses }) === ALONE_MS_MAX;
+  const wasLastTooOften = isOrderTelling && timesStartedLast >= STARTED_LAST_MAX;
   const hasReachedMax = wasLastTooOften || losses >= LOST_WORKERS_MAX;
   return { losses, timesStartedLast, mustFail: (wasSuspect && isOnlyCause) || hasReachedMax };
 }

@@ -211,7 +211,7 @@ test.each([
   ["were not lost before", "abpm", 1_000, 7],
   ["were suspects before it came", "abpm", 1_000, 7],
   ["were suspects before it came", "pabm", 1_000, 5],
-  ["were suspects before it came", "pam", 100_000, 9],
+  ["were suspects before it came", "pam", 15_000, 6],
 ] as const)(
   "mail flows, and only the poison fails, if long tasks %s (%s, %d ms)",
   async (history, order, afterMs, crashesExpected) => {
