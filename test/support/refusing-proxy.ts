@@ -10,6 +10,8 @@ export class RefusingProxy implements AsyncDisposable {
   failsNextWith: string | undefined;
   /** From this login on, counted from 1, none is answered. */
   silentFrom: number = Number.POSITIVE_INFINITY;
+  /** The first login is forwarded only after another one was refused. */
+  holdsFirst = false;
   logins = 0;
   readonly #server = createServer((client) => this.#accept(client));
   readonly #target: PostgresServer;
@@ -47,7 +49,8 @@ export class RefusingProxy implements AsyncDisposable {
     this.#clients.add(client.on("error", () => {}));
     if (this.logins >= this.silentFrom) return;
     const refusal = this.refusalOf(this.#openCount);
-    if (refusal === undefined) this.#forward(client);
+    if (this.holdsFirst && this.logins === 1) void this.refused().then(() => this.#forward(client));
+    else if (refusal === undefined) this.#forward(client);
     else {
       client.once("data", () => client.end(errorResponse(refusal)));
       client.on("close", () => this.#events.emit("refused"));

@@ -38,6 +38,13 @@ test.each([FULL, WAKING])("a call waits for an open connection after: %s", async
   expect(await answers).toEqual([[["1"]], [["1"]]]);
 });
 
+test("a call waits for its slow login, if that holds the last free slot", async () => {
+  await using proxy = await RefusingProxy.start(server());
+  Object.assign(proxy, { holdsFirst: true, refusalOf: () => FULL });
+  await using statements = statementsAt(proxy.url);
+  expect(await statements.rows({ ...ONE, isOnce: true })).toEqual([["1"]]);
+});
+
 test("a start waits for a database that is waking", async () => {
   await using proxy = await RefusingProxy.start(server());
   proxy.refusalOf = () => (proxy.logins <= 3 ? WAKING : undefined);
