@@ -1,5 +1,4 @@
 /** Keeps simultaneous `delay()` calls from exhausting the heap while they wait for the store. */
-import { getHeapStatistics } from "node:v8";
 import type { PendingCalls } from "../base/async/pending-calls.ts";
 import { StoreBusyError } from "../store/store-errors.ts";
 
@@ -10,13 +9,13 @@ const RESERVED_BYTES = 192 * 1_048_576;
 const CALLS_MIN = 1_000;
 
 /** How many enqueues may be under way. From 2 GiB on, the group commit's own bound is lower. */
-export function enqueuesMax(heapLimit: number = getHeapStatistics().heap_size_limit): number {
+export function enqueuesMax(heapLimit: number): number {
   return Math.max(CALLS_MIN, Math.floor((heapLimit - RESERVED_BYTES) / CALL_BYTES));
 }
 
 /** Refuses enqueues beyond {@link enqueuesMax}. */
 export class EnqueueBound {
-  readonly #max = enqueuesMax();
+  #max: number | undefined;
   /** The calls of one burst share it, because an error for each would fill the heap too. */
   #refusal: StoreBusyError | undefined;
 
@@ -27,7 +26,7 @@ export class EnqueueBound {
    * @throws StoreBusyError (`STORE_BUSY`) when one more call would be too many.
    */
   requireRoomBeside({ count }: PendingCalls): void {
-    if (count < this.#max) {
+    if (count < CALLS_MIN || count < (this.#max ?? this.#readMax())) {
       this.#refusal = undefined;
       return;
     }
@@ -37,5 +36,12 @@ export class EnqueueBound {
         "--max-old-space-size.",
     );
     throw this.#refusal;
+  }
+
+  /** Most programs never get here, and so start without `node:v8`. */
+  #readMax(): number {
+    const { getHeapStatistics } = process.getBuiltinModule("node:v8");
+    this.#max = enqueuesMax(getHeapStatistics().heap_size_limit);
+    return this.#max;
   }
 }
