@@ -10,7 +10,7 @@
 
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { type Duration, durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
+import { type Duration, durationMs, isOptions, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { requireInteger, requireKnownKeys } from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
 import type { IfRevision } from "../task/changes/if-revision.ts";
@@ -141,7 +141,7 @@ export class Limits {
    * go on. Use it to obey an HTTP 429, for example. A pause that already ends later is kept.
    */
   async pause(limit: string, options: Duration | PauseLimitOptions = {}): Promise<LimitChange> {
-    const request: PauseLimitOptions = typeof options === "object" ? options : { for: options };
+    const request: PauseLimitOptions = isOptions(options) ? options : { for: options };
     const { key, for: time } = checkedOptions("pause", request, PAUSE_OPTIONS);
     const name = requireName(limit);
     const storedKey = key === undefined ? "" : storedLimitKey("key", key);

@@ -43,7 +43,7 @@ export function impliedDuration(given: Duration, ago = "", quote = ""): string |
     const ms = durationMs("A duration", given, 0, Number.MAX_SAFE_INTEGER);
     return `${durationText(ms)}${ago}: the dot is a decimal point.`;
   }
-  if (given <= 0) return undefined;
+  if (typeof given !== "number" || given <= 0) return undefined;
   return (
     `${durationText(given)}${ago}: a number without a unit is milliseconds. ` +
     `For seconds, write ${quote}${given}s${quote}.`

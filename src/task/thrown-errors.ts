@@ -6,7 +6,7 @@ import { isEtaskError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { maskedJson } from "../base/security/credentials.ts";
 import { shortened } from "../base/text/printable.ts";
-import { parseDuration, typedDuration } from "../base/time/duration.ts";
+import { parseDuration, plainDuration, typedDuration } from "../base/time/duration.ts";
 import { unlessThrows } from "../base/unless-throws.ts";
 import { isError } from "../base/values/thrown.ts";
 import { isDirective, thrownDirectiveText } from "./define/outcome.ts";
@@ -46,7 +46,7 @@ export function hintsOf(thrown: unknown): FailureHints {
 }
 
 function parseRetryAfter(given: unknown): number | undefined {
-  const duration = typeof given === "string" ? typedDuration(given.trim()) : given;
+  const duration = typeof given === "string" ? typedDuration(given.trim()) : plainDuration(given);
   const ms = typeof duration === "string" ? parseDuration(duration) : duration;
   return typeof ms === "number" && ms >= 0 && Number.isFinite(ms) ? ms : undefined;
 }

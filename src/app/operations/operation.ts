@@ -9,7 +9,12 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Right } from "../../base/security/rights.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { requireBoolean, requireKnownKeys, shown } from "../../base/values/options.ts";
+import {
+  requireBoolean,
+  requireKnownKeys,
+  requireOptions,
+  shown,
+} from "../../base/values/options.ts";
 import type { Limits } from "../../broker/limits.ts";
 import type { Queues } from "../../broker/queues.ts";
 import type { Schedules } from "../../schedule/schedules.ts";
@@ -148,6 +153,7 @@ export function addMethods(
     if (verb in (app[noun] as object)) continue;
     const args = Object.keys(operation.args ?? {});
     const method = async (...given: unknown[]) => {
+      requireOptions(name, given[args.length] ?? {});
       const { signal, ...options } = Object(given[args.length]);
       const named = Object.fromEntries(args.map((arg, index) => [arg, given[index]]));
       const input = knownInput(name, operation, { ...options, ...named });

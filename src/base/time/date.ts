@@ -1,11 +1,12 @@
 import { InvalidOptionsError } from "../errors.ts";
 import { shown } from "../values/options.ts";
+import { type TemporalValue, temporalKindOf } from "../values/temporal.ts";
 
 /**
- * An instant: a `Date`, or text with a date, a time and a zone, such as
- * `"2030-01-31T09:00:00+01:00"` or `"2030-01-31 09:00 UTC"`.
+ * An instant: a `Date`, a `Temporal.Instant` or `ZonedDateTime`, or text with a date, a time and a
+ * zone, such as `"2030-01-31T09:00:00+01:00"` or `"2030-01-31 09:00 UTC"`.
  */
-export type Instant = Date | string;
+export type Instant = Date | TemporalValue<"Instant" | "ZonedDateTime"> | string;
 
 const DAY = /^\d{4}-\d{2}-\d{2}$/;
 const PATTERN = /^(\d{4}-\d{2}-\d{2})(?:T|\s+)(\d{1,2}):(\d{2}(?::\d{2}(?:[.,]\d+)?)?)\s*(.*)$/i;
@@ -23,16 +24,22 @@ export const INSTANT_MS_MAX = 9_999_999_999_999;
  *   without a zone is refused, because it means another instant on every machine.
  */
 export function instantMs(option: string, given: Instant): number {
-  const text = typeof given === "string" ? given.trim() : "";
+  const text = typeof given === "string" || temporalKindOf(given) ? String(given).trim() : "";
   const ms = given instanceof Date ? given.getTime() : parseInstant(text);
   if (!(ms >= 0 && ms <= INSTANT_MS_MAX)) {
     throw new InvalidOptionsError(
-      `${option} must be a Date or an ISO 8601 string with a time zone, such as ` +
-        `"2030-01-31T09:00:00Z", from 1970 to 2286; got ${shown(given)}.${adviceFor(text)}`,
+      `${option} must be a Date, a Temporal.Instant or an ISO 8601 string with a time zone, such ` +
+        `as "2030-01-31T09:00:00Z", from 1970 to 2286; got ${shown(given)}.${adviceFor(given)}`,
     );
   }
   if (text !== "") requireDay(option, text);
   return ms;
+}
+
+/** Whether a value that may be a duration or an instant is meant as the latter. */
+export function isInstant(given: unknown): given is Instant {
+  if (typeof given === "string") return /^\s*\d{4}-/.test(given);
+  return given instanceof Date || (temporalKindOf(given) ?? "Duration") !== "Duration";
 }
 
 /** Whether the text is a date without a time, such as `2030-01-31`. */
@@ -42,14 +49,31 @@ export function isDay(text: string): boolean {
 
 /** `NaN` unless the text is an instant. `Date.parse` gets only the form that ECMAScript defines. */
 function parseInstant(text: string): number {
+  if (text.endsWith("]")) return parseZoned(text);
   const [, day, hour = "", rest = "", zone = ""] = PATTERN.exec(text) ?? [];
   const [, hours, minutes = "00"] = OFFSET.exec(UTC.test(zone) ? "+00" : zone) ?? [];
   if (hours === undefined) return Number.NaN;
   return Date.parse(`${day}T${hour.padStart(2, "0")}:${rest.replace(",", ".")}${hours}:${minutes}`);
 }
 
-function adviceFor(text: string): string {
+/** For the text of a `ZonedDateTime`. Its offset holds even if the zone's rules have changed. */
+function parseZoned(text: string): number {
+  try {
+    const options = { offset: "use", disambiguation: "reject" } as const;
+    return Temporal.ZonedDateTime.from(text, options).epochMilliseconds;
+  } catch {
+    return Number.NaN;
+  }
+}
+
+function adviceFor(given: unknown): string {
+  if (temporalKindOf(given)?.startsWith("Plain")) {
+    return ' Give it a zone, as with .toZonedDateTime("Europe/Berlin").';
+  }
+  const text = typeof given === "string" ? given.trim() : "";
   if (isDay(text)) return ` Add a time and a zone, as in "${text}T00:00Z".`;
+  if (text.endsWith("]"))
+    return " Check the zone's name; at a change of the clocks, add the offset.";
   if (PATTERN.exec(text)?.[4] !== "") return "";
   return ' Add a zone: "Z" for UTC, or an offset such as "+01:00".';
 }

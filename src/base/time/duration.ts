@@ -1,11 +1,12 @@
 import { InvalidOptionsError } from "../errors.ts";
 import { shown } from "../values/options.ts";
+import { type TemporalValue, temporalKindOf } from "../values/temporal.ts";
 
 /**
- * Milliseconds, or text with units: `"250ms"`, `"30s"`, `"5min"`, `"1h30m"`, `"3 days"`,
- * `"2 weeks"`.
+ * Milliseconds, a `Temporal.Duration`, or text with units: `"250ms"`, `"30s"`, `"5min"`, `"1h30m"`,
+ * `"3 days"`, `"2 weeks"`, `"PT5M"`. A day has 24 hours.
  */
-export type Duration = number | string;
+export type Duration = number | TemporalValue<"Duration"> | string;
 
 /** The units that etask prints, largest first. */
 const UNIT_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 } as const;
@@ -22,6 +23,7 @@ const SPELLINGS: readonly (readonly [RegExp, number])[] = [
 ];
 /** A number and its unit, with what separates them from the next number. */
 const TERM = /(\d+(?:\.\d+)?)\s*([a-z]+)(?:,?\s*(?:and\s+)?(?=\d)|$)/giy;
+const ISO = /^P/i;
 
 /**
  * Parses a duration into whole milliseconds.
@@ -30,17 +32,32 @@ const TERM = /(\d+(?:\.\d+)?)\s*([a-z]+)(?:,?\s*(?:and\s+)?(?=\d)|$)/giy;
  *   in [min, max].
  */
 export function durationMs(option: string, given: Duration, min: number, max: number): number {
-  const ms = typeof given === "string" ? parseDuration(given.trim()) : given;
+  const plain = plainDuration(given);
+  const ms = typeof plain === "string" ? parseDuration(plain.trim()) : plain;
   if (typeof ms === "number" && ms >= min && ms <= max) return Math.round(ms);
   throw new InvalidOptionsError(
     `${option} must be a duration from ${durationText(min)} to ${durationText(max)}, as a number of ` +
       `milliseconds or text such as ${examplesWithin(min, max)}; got ${shown(given)}.` +
-      (typeof given === "string" ? adviceFor(given) : ""),
+      adviceForDuration(given),
   );
 }
 
-/** Parses text such as `1h30m`, with units in descending order. Returns `undefined` if invalid. */
+/** Replaces a `Temporal.Duration` by its text, and returns any other value as it is. */
+export function plainDuration<Other>(given: Duration | Other): number | string | Other {
+  return temporalKindOf(given) === "Duration" ? String(given) : (given as Other);
+}
+
+/** Whether an option that is a duration or an object of options is the latter. */
+export function isOptions<Options extends object>(given: Duration | Options): given is Options {
+  return typeof given === "object" && !temporalKindOf(given) && !(given instanceof Date);
+}
+
+/**
+ * Parses text such as `1h30m`, with units in descending order, or `PT1H30M`. Returns `undefined` if
+ * it is invalid.
+ */
 export function parseDuration(text: string): number | undefined {
+  if (ISO.test(text)) return parseIso(text);
   let ms = 0;
   let unitBefore = Number.POSITIVE_INFINITY;
   TERM.lastIndex = 0;
@@ -54,6 +71,17 @@ export function parseDuration(text: string): number | undefined {
   return ms;
 }
 
+function parseIso(text: string): number | undefined {
+  try {
+    const duration = Temporal.Duration.from(text);
+    // Without a date to count from, `total` throws for weeks, months and years.
+    const days = 7 * duration.weeks + duration.days;
+    return duration.with({ weeks: 0, days }).total("milliseconds");
+  } catch {
+    return undefined;
+  }
+}
+
 function examplesWithin(min: number, max: number): string {
   const valid = ["250ms", "30s", "5m", "1h30m", "7d"].filter((text) => {
     const ms = parseDuration(text) as number;
@@ -62,11 +90,14 @@ function examplesWithin(min: number, max: number): string {
   return (valid.length > 0 ? valid : [durationText(min)]).map((text) => `"${text}"`).join(", ");
 }
 
-function adviceFor(text: string): string {
+/** What to write instead of an invalid duration, to append to a message; may be empty. */
+export function adviceForDuration(given: unknown): string {
+  const text = plainDuration(given);
+  if (typeof text !== "string") return "";
+  const varies = " Months and years vary in length: use days or weeks.";
+  if (/^-?P[\dT]/i.test(text)) return /^[^T]*[MY]/i.test(text) ? varies : "";
   if (/\d\s*M(?![a-zA-Z])/.test(text)) return ' "M" is ambiguous: write "min" for minutes.';
-  if (/\d\s*(mo|months?|y|yrs?|years?)(?![a-z])/i.test(text)) {
-    return " Months and years vary in length: use days or weeks.";
-  }
+  if (/\d\s*(mo|months?|y|yrs?|years?)(?![a-z])/i.test(text)) return varies;
   if (/\d,\d/.test(text)) return " A comma is ambiguous: omit it, or use a dot for a fraction.";
   return "";
 }
@@ -75,7 +106,7 @@ function adviceFor(text: string): string {
  * A duration from a command line or a form, where numbers arrive as text, too: plain digits are
  * milliseconds. {@link durationMs} checks the result.
  */
-export function typedDuration(text: string): Duration {
+export function typedDuration(text: string): number | string {
   return /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : text;
 }
 

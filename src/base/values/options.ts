@@ -5,6 +5,7 @@
  */
 
 import { InvalidOptionsError } from "../errors.ts";
+import { temporalKindOf } from "./temporal.ts";
 
 /** A value as shown in error messages: on one line of at most 80 characters. */
 export function shown(value: unknown): string {
@@ -13,6 +14,8 @@ export function shown(value: unknown): string {
 }
 
 function describe(value: unknown): string {
+  const temporal = temporalKindOf(value);
+  if (temporal) return `the Temporal.${temporal} ${value}`;
   if (value !== null && typeof value === "object")
     return `a value of type ${value.constructor?.name ?? "object"}`;
   return String(value);
@@ -63,9 +66,7 @@ export function requireText(option: string, value: unknown, lengthMax: number): 
  *   that is not in `known`.
  */
 export function requireKnownKeys(what: string, given: object, known: readonly string[]): void {
-  if (given === null || typeof given !== "object" || Array.isArray(given)) {
-    throw new InvalidOptionsError(`${what} must be an object of options; got ${shown(given)}.`);
-  }
+  requireOptions(what, given, known);
   for (const key of Object.keys(given)) {
     if (known.includes(key)) continue;
     const advice = adviceForOption(key, known);
@@ -74,6 +75,23 @@ export function requireKnownKeys(what: string, given: object, known: readonly st
       `${what} has no option ${shown(key)}; known options: ${known.join(", ")}.${hint}`,
     );
   }
+}
+
+/** Only the first check of {@link requireKnownKeys}, for options that are copied before that. */
+export function requireOptions(what: string, given: unknown, known: readonly string[] = []): void {
+  if (given !== null && typeof given === "object" && mayBeOptions(given, known)) return;
+  throw new InvalidOptionsError(`${what} must be an object of options; got ${shown(given)}.`);
+}
+
+/**
+ * A date, a promise or another instance without fields would pass for empty options. An instance of
+ * the user's own class counts as options if it has any of them, or a field that can be refused.
+ */
+function mayBeOptions(given: object, known: readonly string[]): boolean {
+  const prototype = Object.getPrototypeOf(given);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return true;
+  const isBuiltIn = Object.prototype.toString.call(given) !== "[object Object]";
+  return !isBuiltIn && (Object.keys(given).length > 0 || known.some((key) => key in given));
 }
 
 /** What to write instead of the unknown option `key`, in a call that takes the `known` ones. */

@@ -1,5 +1,5 @@
 /** Validates the option `retention`. */
-import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
+import { type Duration, durationMs, isOptions, TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import type { RetentionRecord } from "../records/records.ts";
 
@@ -19,7 +19,7 @@ export const DEFAULT_RETENTION: RetentionRecord = {
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the invalid field. */
 export function resolveRetention(given: Duration | RetentionOptions): RetentionRecord {
-  if (typeof given !== "object") {
+  if (!isOptions(given)) {
     const ms = durationMs("retention", given, 0, TEN_YEARS_MS);
     return { succeededMs: ms, failedMs: ms };
   }

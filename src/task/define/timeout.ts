@@ -3,7 +3,7 @@
  * `ctx.signal`. The hard limit fails the attempt even if the handler keeps running.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { type Duration, durationMs, isOptions } from "../../base/time/duration.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import type { TimeoutRecord } from "../records/records.ts";
 
@@ -29,7 +29,7 @@ const GRACE_MS = 10_000;
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field that is not allowed.
  */
 export function resolveTimeout(given: Duration | TimeoutOptions): TimeoutRecord {
-  if (typeof given !== "object") return withGrace(durationMs("timeout", given, MS_MIN, MS_MAX));
+  if (!isOptions(given)) return withGrace(durationMs("timeout", given, MS_MIN, MS_MAX));
   requireKnownKeys("timeout", given, ["soft", "hard"]);
   const { soft, hard } = given;
   const softMs = soft === undefined ? undefined : durationMs("timeout.soft", soft, MS_MIN, MS_MAX);

@@ -8,6 +8,8 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import type { Instant } from "../../base/time/date.ts";
+import type { Duration } from "../../base/time/duration.ts";
 import { momentMs } from "../../base/time/moment.ts";
 import { decodeJson } from "../../base/values/json.ts";
 import { requireInteger } from "../../base/values/options.ts";
@@ -23,9 +25,9 @@ import { currentRevision } from "./current-revision.ts";
 
 /**
  * The moment in the past to read: a revision, such as that of another page, or a time, to within
- * 10 s: a `Date`, text in ISO 8601, or how long ago, such as `"5m"`.
+ * 10 s: an instant, or how long ago, such as `"5m"`.
  */
-export type PastMoment = Revision | Date | string;
+export type PastMoment = Revision | Instant | Duration;
 
 /** The option of reads that can show the past. */
 export interface AtOption {

@@ -1,5 +1,5 @@
 /** Rule 21: a replay gets the values that the schema has generated for the first call. */
-import { randomUUID } from "node:crypto";
+import { randomInt, randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { again, defineTask, FinalError, type TaskContext } from "../../../src/index.ts";
@@ -44,6 +44,22 @@ test.each<[string, (now: () => number) => z.ZodType, unknown]>([
   await t.run(order, given);
   expect(seen.length).toBeGreaterThan(2);
   expect(seen).toEqual(seen.map(() => seen[0]));
+});
+
+test.each<[string, (now: Temporal.Instant) => object]>([
+  ["an Instant", (now) => now],
+  ["a ZonedDateTime", (now) => now.toZonedDateTimeISO("Europe/Berlin")],
+  ["a PlainDate", (now) => now.toZonedDateTimeISO("UTC").toPlainDate()],
+  ["a random Duration", () => Temporal.Duration.from({ seconds: randomInt(2 ** 40) })],
+])("generated input: every replay gets %s", async (_, generate) => {
+  const clock = createVirtualClock();
+  const next = () => generate(Temporal.Instant.fromEpochMilliseconds(clock.now()));
+  const { order, seen } = orderWith(z.custom<object>().default(next));
+  await using t = await testApp({ tasks: [order], clock });
+  await t.run(order, undefined);
+  expect(seen.length).toBeGreaterThan(2);
+  for (const each of seen) expect(each).toBeInstanceOf(next().constructor);
+  expect(new Set(seen.map(String)).size).toBe(1);
 });
 
 test("generated input: a time that the schema looks up stays fresh", async () => {

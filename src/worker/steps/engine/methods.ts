@@ -8,11 +8,12 @@
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
-import { type Instant, instantMs } from "../../../base/time/date.ts";
+import { type Instant, instantMs, isInstant } from "../../../base/time/date.ts";
 import {
   type Duration,
   durationMs,
   parseDuration,
+  plainDuration,
   TEN_YEARS_MS,
 } from "../../../base/time/duration.ts";
 import { kindOf } from "../../../base/values/canvas-names.ts";
@@ -341,10 +342,11 @@ function timeoutAt(now: number, timeout: Duration | undefined): number | undefin
 
 /** A negative duration, as from `deadline - ctx.now()`, is due now. */
 function waitMs(option: string, duration: Duration): number {
+  const plain = plainDuration<never>(duration);
   const isNegative =
-    typeof duration === "string"
-      ? duration.startsWith("-") && parseDuration(duration.slice(1)) !== undefined
-      : Number.isFinite(duration) && duration < 0;
+    typeof plain === "string"
+      ? plain.startsWith("-") && parseDuration(plain.slice(1)) !== undefined
+      : Number.isFinite(plain) && plain < 0;
   return isNegative ? 0 : durationMs(option, duration, 0, TEN_YEARS_MS);
 }
 
@@ -441,11 +443,10 @@ function misused(wanted: string, got: unknown): InvalidOptionsError {
 
 /** The end of a sleep in epoch milliseconds, from a duration or a point in time. */
 function dueOf(time: Duration | Instant, now: number): number {
-  const isInstant = time instanceof Date || (typeof time === "string" && /^\d{4}-/.test(time));
   if (typeof time === "number" && time > TEN_YEARS_MS) {
     throw misused("A number is read as a duration, so pass a point in time as a Date", time);
   }
-  if (!isInstant) return now + waitMs("time", time as Duration);
+  if (!isInstant(time)) return now + waitMs("time", time);
   const until = instantMs("time", time);
   if (until <= now + TEN_YEARS_MS) return until;
   throw new InvalidOptionsError("A task can sleep for at most 10 years.");
