@@ -13,6 +13,8 @@ const PATTERN = /^(\d{4}-\d{2}-\d{2})(?:T|\s+)(\d{1,2}):(\d{2}(?::\d{2}(?:[.,]\d
 const UTC = /^(?:Z|UTC|GMT)$/i;
 /** `+01:00`, `+0100` or `+01`. Not `UTC+1`, which POSIX reads as one hour behind UTC. */
 const OFFSET = /^([+-]\d{2})(?::?(\d{2}))?$/;
+/** The zone's name and the calendar in the text of a `ZonedDateTime`. Its offset alone counts. */
+const ANNOTATIONS = /\[.*\]$/;
 
 /** The last instant that fits into keys: in the year 2286. */
 export const INSTANT_MS_MAX = 9_999_999_999_999;
@@ -25,7 +27,7 @@ export const INSTANT_MS_MAX = 9_999_999_999_999;
  */
 export function instantMs(option: string, given: Instant): number {
   const text = typeof given === "string" || temporalKindOf(given) ? String(given).trim() : "";
-  const ms = given instanceof Date ? given.getTime() : parseInstant(text);
+  const ms = given instanceof Date ? given.getTime() : parseInstant(text.replace(ANNOTATIONS, ""));
   if (!(ms >= 0 && ms <= INSTANT_MS_MAX)) {
     throw new InvalidOptionsError(
       `${option} must be a Date, a Temporal.Instant or an ISO 8601 string with a time zone, such ` +
@@ -49,21 +51,10 @@ export function isDay(text: string): boolean {
 
 /** `NaN` unless the text is an instant. `Date.parse` gets only the form that ECMAScript defines. */
 function parseInstant(text: string): number {
-  if (text.endsWith("]")) return parseZoned(text);
   const [, day, hour = "", rest = "", zone = ""] = PATTERN.exec(text) ?? [];
   const [, hours, minutes = "00"] = OFFSET.exec(UTC.test(zone) ? "+00" : zone) ?? [];
   if (hours === undefined) return Number.NaN;
   return Date.parse(`${day}T${hour.padStart(2, "0")}:${rest.replace(",", ".")}${hours}:${minutes}`);
-}
-
-/** For the text of a `ZonedDateTime`. Its offset holds even if the zone's rules have changed. */
-function parseZoned(text: string): number {
-  try {
-    const options = { offset: "use", disambiguation: "reject" } as const;
-    return Temporal.ZonedDateTime.from(text, options).epochMilliseconds;
-  } catch {
-    return Number.NaN;
-  }
 }
 
 function adviceFor(given: unknown): string {
@@ -72,8 +63,7 @@ function adviceFor(given: unknown): string {
   }
   const text = typeof given === "string" ? given.trim() : "";
   if (isDay(text)) return ` Add a time and a zone, as in "${text}T00:00Z".`;
-  if (text.endsWith("]"))
-    return " Check the zone's name; at a change of the clocks, add the offset.";
+  if (PATTERN.exec(text)?.[4]?.startsWith("[")) return " Put the zone's offset before its name.";
   if (PATTERN.exec(text)?.[4] !== "") return "";
   return ' Add a zone: "Z" for UTC, or an offset such as "+01:00".';
 }

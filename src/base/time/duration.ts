@@ -23,7 +23,8 @@ const SPELLINGS: readonly (readonly [RegExp, number])[] = [
 ];
 /** A number and its unit, with what separates them from the next number. */
 const TERM = /(\d+(?:\.\d+)?)\s*([a-z]+)(?:,?\s*(?:and\s+)?(?=\d)|$)/giy;
-const ISO = /^P/i;
+/** ISO 8601 without months and years. Its letters are our own units, in the same order. */
+const ISO = /^P((?:\d+W)?(?:\d+D)?)(?:T([\d.HMS]+))?$/;
 
 /**
  * Parses a duration into whole milliseconds.
@@ -57,7 +58,8 @@ export function isOptions<Options extends object>(given: Duration | Options): gi
  * it is invalid.
  */
 export function parseDuration(text: string): number | undefined {
-  if (ISO.test(text)) return parseIso(text);
+  const [iso, days, time = ""] = ISO.exec(text) ?? [];
+  if (iso) return parseDuration(`${days}${time}`.toLowerCase());
   let ms = 0;
   let unitBefore = Number.POSITIVE_INFINITY;
   TERM.lastIndex = 0;
@@ -69,17 +71,6 @@ export function parseDuration(text: string): number | undefined {
     unitBefore = unit;
   } while (TERM.lastIndex < text.length);
   return ms;
-}
-
-function parseIso(text: string): number | undefined {
-  try {
-    const duration = Temporal.Duration.from(text);
-    // Without a date to count from, `total` throws for weeks, months and years.
-    const days = 7 * duration.weeks + duration.days;
-    return duration.with({ weeks: 0, days }).total("milliseconds");
-  } catch {
-    return undefined;
-  }
 }
 
 function examplesWithin(min: number, max: number): string {

@@ -1,6 +1,7 @@
 /**
  * Recognizes the values of `Temporal` by their tag. That also covers those of another realm, as in
- * Jest, and of a polyfill. Users need no `lib` setting for the types.
+ * Jest, and of a polyfill. Users need no `lib` setting for the types. Nothing here may use the
+ * global, which browsers and the builds of Node with a shared ICU lack.
  */
 
 /** A value of the class `Temporal.${Kind}`. Its `toString` gives ISO 8601 text. */

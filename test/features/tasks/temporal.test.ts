@@ -1,4 +1,5 @@
 /** Every time and duration takes a value of `Temporal`, and its text. */
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { defineSignal, defineTask, retryAt, snooze } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
@@ -120,15 +121,26 @@ describe.each(FORMS)("%s", (_, form) => {
 });
 
 test.each([
-  ["2030-03-31T09:00[Europe/Berlin]", "2030-03-31T07:00:00.000Z"],
-  ["2030-10-27T02:30+01:00[Europe/Berlin]", "2030-10-27T01:30:00.000Z"],
-  ["2030-10-27T02:30[Europe/Berlin]", /at a change of the clocks, add the offset/],
-  ["2030-01-01T09:00[Europe/Berlim]", /Check the zone's name/],
+  ["2030-10-27T02:30+02:00[Europe/Berlin]", "2030-10-27T00:30:00.000Z"],
+  ["2030-10-27T02:30:00.123456789+01:00[Europe/Berlin][u-ca=hebrew]", "2030-10-27T01:30:00.123Z"],
+  ["2030-10-27T02:30[Europe/Berlin]", /Put the zone's offset before its name/],
 ])("the text %s names one instant, or is refused", async (at, expected) => {
   await using world = createWorld();
   const app = await world.app([job]);
   const dueAt = async () => (await app.tasks.get((await job.delay(undefined, { at })).id))?.dueAt;
   expect(await dueAt().then((it) => it?.toJSON(), String)).toMatch(expected);
+});
+
+test("the text of a Duration means what Temporal says", async () => {
+  const count = fc.nat(100);
+  const fields = { weeks: fc.nat(3), days: fc.nat(3), hours: count, minutes: count };
+  const parts = { ...fields, seconds: count, milliseconds: count, microseconds: count };
+  const property = fc.property(fc.record(parts, { requiredKeys: ["seconds"] }), (given) => {
+    const { weeks = 0, days = 0 } = given;
+    const ms = Duration.from({ ...given, weeks: 0, days: 7 * weeks + days }).total("milliseconds");
+    expect(snooze(Duration.from(given))).toMatchObject({ delayMs: Math.round(ms) });
+  });
+  await fc.assert(property);
 });
 
 describe("an instance of a class", () => {
