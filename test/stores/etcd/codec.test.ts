@@ -236,6 +236,13 @@ describe("keys", () => {
     expect(answer.kvs.map(({ key }) => key)).toEqual(["a\udcff", ""]);
   });
 
+  test.each([1, 50, 200])("half a character is replaced in a key of %i more", (length) => {
+    const rest = "a".repeat(length);
+    const writer = wire.createWriter();
+    wire.writeKey(writer, `\ud83d${rest}`);
+    expect(wire.createReader(writer.finish()).bytes()).toEqual(Buffer.from(`\ufffd${rest}`));
+  });
+
   test("valid UTF-8 stays as it is, also the replacement character itself", () => {
     const text = "a/ä/€/𐍈/\ufffd";
     const writer = wire.createWriter();
