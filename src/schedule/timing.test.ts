@@ -63,3 +63,16 @@ test("rhythm: the last instant up to now is the one that counting would find", a
     { numRuns: 500 },
   );
 });
+
+// `Temporal` refuses all of these. In the zones of System V, summer time begins late in April.
+test.each([
+  ["JST", "2030-04-27T00:00", "2030-04-28T00:00"],
+  ["pst", "2030-04-27T16:00", "2030-04-28T16:00"],
+  ["US/Pacific-New", "2030-04-27T16:00", "2030-04-28T16:00"],
+  ["Canada/East-Saskatchewan", "2030-04-27T15:00", "2030-04-28T15:00"],
+  ["SystemV/HST10", "2030-04-27T19:00", "2030-04-28T19:00"],
+  ["SystemV/EST5EDT", "2030-04-27T14:00", "2030-04-28T13:00"],
+])("rhythm: a stored schedule keeps its ticks in the zone %s", (timeZone, ...expected) => {
+  const ticks = nextTicks({ ...UTC, cron: "0 9 * * *", timeZone }, Date.UTC(2030, 3, 27) - 1, 2);
+  expect(ticks).toEqual(expected.map((time) => Date.parse(`${time}Z`)));
+});
