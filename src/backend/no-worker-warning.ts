@@ -82,7 +82,8 @@ export class NoWorkerWarning {
   begin(): void {
     if (this.#cancelCheck || !hasListeners(EVENT)) return;
     this.#cancelCheck = this.#runtime.clock.after(CHECK_INTERVAL_MS, async () => {
-      const awaited = new Set([...first(TASKS_MAX, this.#awaited()), ...this.#noticed]);
+      const longestAwaited = Iterator.from(this.#awaited()).take(TASKS_MAX);
+      const awaited = new Set([...longestAwaited, ...this.#noticed]);
       const stillAwaited = [...awaited].filter((id) => this.#awaitedBefore.has(id));
       for (const id of stillAwaited) this.#noticed.delete(id);
       this.#awaitedBefore = awaited;
@@ -122,16 +123,6 @@ export class NoWorkerWarning {
       if (!this.#reported.has(subject)) publish(EVENT, { id, name, queue, why });
     }
     this.#reported = reported;
-  }
-}
-
-/** Replaces `Iterator.prototype.take`, which Node has from 22 on. */
-function* first<T>(count: number, all: Iterable<T>): Generator<T, void> {
-  let left = count;
-  for (const each of all) {
-    yield each;
-    left -= 1;
-    if (left === 0) return;
   }
 }
 

@@ -44,10 +44,7 @@ export function searchRanges(now: number): [recent: KeyRange, older: KeyRange] {
 /** The orphaned tasks in one page of task records. Only running tasks cost further reads. */
 export async function orphansIn(store: Store, { groups }: TasksRead): Promise<OrphanedTask[]> {
   const reads = new Map<string, Promise<Entry | undefined>>();
-  const getOnce = (key: string) => {
-    if (!reads.has(key)) reads.set(key, store.get(key));
-    return reads.get(key);
-  };
+  const getOnce = (key: string) => reads.getOrInsertComputed(key, () => store.get(key));
   const running = groups.flatMap(({ id, entries }) => {
     const entry = entries.find(({ key }) => key === taskKey(id, "state"));
     const state = entry && mayBeRunning(entry) ? readOr(entry, decodeState) : undefined;

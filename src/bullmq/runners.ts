@@ -21,8 +21,7 @@ const runnersOfQueues = processWide("bullmq-runners", () => new Map<string, Set<
 
 /** Registers a runner, until the returned function is called. */
 export function addRunner(runner: QueueRunner): () => void {
-  const runners = runnersOfQueues.get(runner.key) ?? new Set();
-  runnersOfQueues.set(runner.key, runners.add(runner));
+  const runners = runnersOfQueues.getOrInsert(runner.key, new Set()).add(runner);
   return () => {
     if (runners.delete(runner) && runners.size === 0) runnersOfQueues.delete(runner.key);
   };

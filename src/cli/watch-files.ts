@@ -117,8 +117,8 @@ function releaseDebuggerPort(): void {
 }
 
 /**
- * The program's own files in a message from Node. Either list may hold paths, URLs and names of
- * built-in modules, depending on the version of Node. The program may send other messages, too.
+ * The program's own files in a message from Node. The lists hold paths, URLs and names of built-in
+ * modules. The program may send other messages, too.
  */
 function reportedFiles(message: unknown): readonly string[] {
   const report: Record<string, unknown> = Object(message);

@@ -56,10 +56,8 @@ const diagnoses = new WeakMap<Store, WeakMap<Clock, PeriodicDiagnosis>>();
 
 /** The one periodic diagnosis of an app's store. It has no timer, and needs no closing. */
 export function periodicDiagnosis(store: Store, clock: Clock): PeriodicDiagnosis {
-  const byClock = diagnoses.get(store) ?? new WeakMap<Clock, PeriodicDiagnosis>();
-  const diagnosis = byClock.get(clock) ?? new PeriodicDiagnosis(store, clock);
-  diagnoses.set(store, byClock.set(clock, diagnosis));
-  return diagnosis;
+  const byClock = diagnoses.getOrInsertComputed(store, () => new WeakMap());
+  return byClock.getOrInsertComputed(clock, () => new PeriodicDiagnosis(store, clock));
 }
 
 /** See {@link periodicDiagnosis}. */

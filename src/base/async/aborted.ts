@@ -12,8 +12,8 @@ const listening = new WeakMap<AbortSignal, Listening>();
  * Calls `act` with the reason once the signal aborts, or at once if it already has; returns a
  * function that unregisters `act`.
  *
- * All callbacks of a signal share one listener, because Node warns of a leak when a signal has more
- * than ten. Thousands of waits may register one each, so little is kept per callback.
+ * All callbacks of a signal share one listener, because Node searches all listeners whenever one is
+ * added. Thousands of waits may register one each, so little is kept per callback.
  */
 export function onAbort(signal: AbortSignal, act: Act): () => void {
   if (signal.aborted) {

@@ -132,8 +132,8 @@ function isReload(name: StopSignalName): boolean {
 function releaseClusterChannel(): void {
   if (!process.channel) return;
   // Node's types have this member only on the module's default export.
-  const cluster = process.getBuiltinModule?.("node:cluster") as { isWorker?: boolean } | undefined;
-  if (cluster?.isWorker) process.channel.unref();
+  const cluster = process.getBuiltinModule("node:cluster") as { isWorker?: boolean };
+  if (cluster.isWorker) process.channel.unref();
 }
 
 /** Whether the program itself listens to the signal. */

@@ -67,7 +67,7 @@ export const systemClock: Clock = {
       signal?.addEventListener("abort", abort, { once: true });
     }),
   after: (ms, action) => {
-    // Newer versions of Node warn of a negative time.
+    // Node warns of a negative time.
     const timer = setTimeout(action, Math.max(0, ms));
     timer.unref();
     return () => clearTimeout(timer);

@@ -16,7 +16,6 @@ import type {
   QueueList,
 } from "../../client/overview-answer.ts";
 import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
 import { countIn } from "../../store/range.ts";
 import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
 import { requireQueue } from "../../task/keys/names.ts";
@@ -118,13 +117,11 @@ const HEALTH: View = {
   right: "read",
   maxAgeMs: 15_000,
   read: async ({ app, clock, redact: see }) => {
-    const findings: Finding[] = [];
     const runtime = { clock, random: systemRandom };
     const url = app.store.url ?? "memory:";
-    for await (const finding of examineStore(app.checkedStore, url, runtime))
-      findings.push(finding);
-    for await (const finding of examineWork(app, url, clock, { see })) findings.push(finding);
-    return { findings: causesFirst(findings) } satisfies HealthAnswer;
+    const ofStore = await Array.fromAsync(examineStore(app.checkedStore, url, runtime));
+    const ofWork = await Array.fromAsync(examineWork(app, url, clock, { see }));
+    return { findings: causesFirst([...ofStore, ...ofWork]) } satisfies HealthAnswer;
   },
 };
 

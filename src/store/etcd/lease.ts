@@ -138,8 +138,7 @@ class KeepAliveStream {
   /** The lease's new time in seconds. @throws RpcError when the stream ends first or is silent. */
   async ask(lease: LeaseId): Promise<number> {
     const answer = Promise.withResolvers<number>();
-    const waiting = this.#waiting.get(lease) ?? new Set();
-    this.#waiting.set(lease, waiting.add(answer));
+    this.#waiting.getOrInsert(lease, new Set()).add(answer);
     const { clock, tryMs } = this.#options;
     const cancelTimer = limitSilence(clock, { ms: tryMs }, () => {
       this.fail(silenceError(`no answer within ${tryMs} ms`));

@@ -32,10 +32,7 @@ export function preempt(runs: Iterable<AttemptRun>, { count, queue, permits }: P
   for (const run of runs) {
     if (!canBePreempted(run)) continue;
     if (queue !== undefined && run.attempt.position.queue !== queue) continue;
-    const slot = run.batch ?? run;
-    const together = runsBySlot.get(slot);
-    if (together) together.push(run);
-    else runsBySlot.set(slot, [run]);
+    runsBySlot.getOrInsert(run.batch ?? run, []).push(run);
   }
   const holdsWantedPermit = ({ attempt }: AttemptRun) =>
     !permits || attempt.state.permits?.some((permit) => permits.has(permit)) === true;

@@ -138,8 +138,7 @@ export class MapTasks {
   /** Counts an ended task. Returns false if it has to run again instead. */
   async #count(task: StoredTask, newInputs: readonly TakenInput[]): Promise<boolean> {
     const { spec, state, stateRevision: revision } = task;
-    const errors: (TaskFailure | undefined)[] = [];
-    for await (const item of itemsOf(this.#engine.host, task)) errors.push(failureIn(item));
+    const errors = await Array.fromAsync(itemsOf(this.#engine.host, task), failureIn);
     const failedCount = errors.filter(Boolean).length;
     const newInput = newInputs[indexInMap(task)]?.input;
     // What does not run again must keep its input. In a chunk, that includes each single success.
