@@ -76,8 +76,8 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/survivors.ts",
-        find: 'op === "put" || !key.startsWith(PREFIX.hand),',
-        replace: 'op === "put" || key !== "",',
+        find: 'op === "put" || !key.startsWith(PREFIX.hand)',
+        replace: 'op === "put" || key !== ""',
       },
     ],
     caughtBy: ["I2", "E1"],
