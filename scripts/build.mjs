@@ -43,9 +43,12 @@ const THREADS = [
 /** These load the user's tasks, so they share modules with the "etask" that those import. */
 const RUNNERS = ["worker/isolation/runner-process.js", "worker/isolation/runner-thread.js"];
 const ENTRIES = [...THREADS, ...RUNNERS];
-/** Entries that do not load "etask" first: one is for browsers, the other must start its guard. */
-const LIGHT = ["client/index.js", "worker/isolation/runner-process.js"];
 const PROGRAM = "cli/main.js";
+/**
+ * Entries that do not load "etask" first: one is for browsers, one must start its guard, and the
+ * command must turn on the compile cache.
+ */
+const LIGHT = ["client/index.js", "worker/isolation/runner-process.js", PROGRAM];
 const SHEBANG = "#!/usr/bin/env node\n";
 const PAGE = "dashboard/page";
 const OWN_IMPORT = /\bimport\("(\.[^"]+)"\)/g;
@@ -205,7 +208,7 @@ function withMainEntry(folder) {
     bundler.onLoad({ filter: /./, namespace: name }, async ({ path }) => {
       const hasDefault = /^export default /m.test(await readFile(join(folder, path), "utf8"));
       const lines = [
-        `${path === PROGRAM ? SHEBANG : ""}import "./index.js";`,
+        'import "./index.js";',
         `export * from "./${path}";`,
         hasDefault ? `export { default } from "./${path}";` : "",
       ];

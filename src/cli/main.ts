@@ -1,23 +1,31 @@
 #!/usr/bin/env node
-/** The entry point of the `etask` executable: runs one command, flushes its output, and exits. */
-import { systemClock } from "../base/time/clock.ts";
-import { systemRandom } from "../base/values/random.ts";
-import { Output } from "./output.ts";
-import { runCli } from "./program.ts";
+/**
+ * The entry point of the `etask` executable: turns on Node's compile cache, and then loads the
+ * command. It imports nothing else of etask, because that would be compiled before the cache is on.
+ */
+import { lstatSync, mkdirSync } from "node:fs";
+import module from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 
-const { env, stdin, stdout, stderr } = process;
-
-const output = new Output({ stdout, stderr, env });
-// If the output can no longer be written, the command ends, unless it is a service such as a worker
-// (`needed` is false). EPIPE counts as success: a reader such as `head` may stop early.
-for (const stream of [stdout, stderr]) {
-  stream.on("error", (error: NodeJS.ErrnoException) => {
-    if (output.needed) process.exit(error.code === "EPIPE" ? 0 : 1);
-  });
+try {
+  enableCache();
+} catch {
+  // The temporary folder is missing, read-only or not permitted. The command only starts slower.
 }
-const runtime = { clock: systemClock, random: systemRandom };
-const cli = { ...runtime, stdin, output, env, exitCode: 0 };
-const exitCode = await runCli(process.argv.slice(2), cli);
-await output.flushed();
-// Handles that an app module left open must not keep the process alive.
-process.exit(exitCode);
+await import("./process.ts");
+
+/** Only for this thread: child processes and threads do not inherit the cache. */
+function enableCache(): void {
+  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE, NODE_V8_COVERAGE } = process.env;
+  // Node has obeyed the first two. Coverage is less precise for cached code.
+  if (NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE || NODE_V8_COVERAGE) return;
+  // Whoever can write to the cache can run code here, and any user may create Node's default
+  // folder. On Windows, which has no such ids, each user has a temporary folder.
+  const user = process.geteuid?.();
+  const folder = join(tmpdir(), `etask-compile-cache-${user ?? "user"}`);
+  if (!lstatSync(folder, { throwIfNoEntry: false })) mkdirSync(folder, { mode: 0o700 });
+  const { uid, mode } = lstatSync(folder);
+  if (user === undefined || (uid === user && (mode & 0o077) === 0))
+    module.enableCompileCache(folder);
+}
