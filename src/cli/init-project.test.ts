@@ -41,9 +41,13 @@ test("init: a folder without code becomes a package of ES modules in TypeScript"
     name: "shop",
     type: "module",
     etask: { app: "tasks.ts", envFiles: [".env.local", ".env"] },
-    scripts: { worker: "etask worker", producer: "tsx --import etask/env producer.ts" },
+    scripts: { worker: "etask worker", producer: "node --import etask/env producer.ts" },
     dependencies: { etask: `file:${relative(folder.folder, ROOT)}` },
-    devDependencies: { tsx: expect.stringMatching(/^\^\d/) },
+  });
+  expect(await folder.read("package.json")).not.toContain("tsx");
+  expect(JSON.parse(await folder.read("tsconfig.json")).compilerOptions).toMatchObject({
+    verbatimModuleSyntax: true,
+    erasableSyntaxOnly: true,
   });
   expect(await folder.read("producer.ts")).toContain('from "./tasks.ts"');
   expect(await folder.read(".gitignore")).toBe("node_modules/\n.etask/\n");
@@ -164,6 +168,55 @@ test("init: in a CommonJS project in TypeScript, files are ES modules that any c
   expect((await initProject(folder.folder, "js")).files["src/producer.mjs"]).toBe("created");
 });
 
+test.each([
+  ["node", "tasks.ts", "module", { allowImportingTsExtensions: true }],
+  ["node", "tasks.ts", "module", { rewriteRelativeImportExtensions: true }],
+  ["node", "tasks.mts", "commonjs", { rewriteRelativeImportExtensions: true }],
+  ["tsx", "tasks.js", "module", {}],
+  ["tsx", "tasks.mjs", "commonjs", {}],
+  [
+    "tsx",
+    "tasks.js",
+    "commonjs",
+    { allowImportingTsExtensions: true, moduleResolution: "bundler" },
+  ],
+])(
+  "init: %s runs a producer that imports %s, in %s with %j",
+  async (runner, tasks, type, options) => {
+    await using folder = await makeFolder({
+      "package.json": JSON.stringify({ type }),
+      "tsconfig.json": '{ "extends": "./base.json" }',
+      "base.json": JSON.stringify({ compilerOptions: options }),
+    });
+    await initProject(folder.folder);
+    const { scripts, devDependencies } = JSON.parse(await folder.read("package.json"));
+    const [program, , , producer] = scripts.producer.split(" ");
+    expect(program).toBe(runner);
+    expect(await folder.read(producer)).toContain(`from "./${tasks}"`);
+    expect("tsx" in devDependencies).toBe(runner === "tsx");
+  },
+);
+
+test("init: existing TypeScript gets no tsconfig that refuses or changes it", async () => {
+  await using folder = await makeFolder({ "package.json": "{}", "index.ts": "enum Size { Big }" });
+  await initProject(folder.folder);
+  expect(await folder.read("tsconfig.json")).not.toMatch(/verbatim|erasable/);
+  const { scripts } = JSON.parse(await folder.read("package.json"));
+  expect(scripts.producer).toBe("node --import etask/env producer.mts");
+});
+
+test("init: a producer that runs with tsx goes on doing so", async () => {
+  const scripts = { worker: "etask worker", producer: "tsx --import etask/env producer.ts" };
+  const manifest = JSON.stringify({ type: "module", scripts });
+  await using folder = await makeFolder({
+    "package.json": manifest,
+    "tasks.ts": "",
+    "producer.ts": "",
+  });
+  await initProject(folder.folder);
+  expect(JSON.parse(await folder.read("package.json")).scripts).toEqual(scripts);
+});
+
 test("init: in the other language it mends the scripts that it wrote, and no others", async () => {
   await using folder = await makeFolder(INSTALLED);
   await initProject(folder.folder, "js");
@@ -175,7 +228,7 @@ test("init: in the other language it mends the scripts that it wrote, and no oth
   await initProject(folder.folder, "ts");
   expect(await scripts()).toEqual({
     worker: "etask worker",
-    producer: "tsx --import etask/env producer.ts",
+    producer: "node --import etask/env producer.ts",
   });
   expect(JSON.parse(await folder.read("package.json")).etask.app).toBe("tasks.ts");
 });

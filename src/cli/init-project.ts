@@ -4,6 +4,9 @@
  * A folder without code becomes a TypeScript package of ES modules. Any other keeps its language,
  * its module system and its `src/`. No file is overwritten: `package.json` and `.gitignore` get
  * missing entries, all other existing files stay as they are.
+ *
+ * `node` runs the new programs, unless the project's tsconfig.json demands imports that only a
+ * compiler resolves. Then tsx does.
  */
 
 import { existsSync } from "node:fs";
@@ -27,7 +30,7 @@ import {
   withMember,
 } from "./package-json.ts";
 import { recordedModuleOf } from "./recorded-app.ts";
-import { type ProjectStyle, producerFile, TSCONFIG, taskFile } from "./starter-files.ts";
+import { type ProjectStyle, producerFile, taskFile, tsconfigFile } from "./starter-files.ts";
 
 /** The files that were written or kept, and the commands to run next. */
 export interface InitReport {
@@ -67,18 +70,23 @@ export async function initProject(where: string, language?: "ts" | "js"): Promis
   // extension is ignored, because an earlier `etask init` may have used the other language.
   const isTheApp = stemOf(recordedApp ?? tasksPath) === stemOf(tasksPath);
   const runWorker = isTheApp ? "etask worker" : `etask worker --app ${tasksPath}`;
-  const runProducer = `${typescript ? "tsx" : "node"} --import etask/env ${producerPath}`;
+  const runWith = (runner: string) => `${runner} --import etask/env ${producerPath}`;
+  // A producer that has run with tsx may have come to depend on it.
+  const usedTsx = Object.values(manifest.scripts ?? {}).includes(runWith("tsx"));
+  const needsTsx = usedTsx || style.imported !== style.extension;
+  const runProducer = runWith(needsTsx ? "tsx" : "node");
   const scripts: readonly Member[] = [
     ["scripts", scriptName(manifest, "worker", runWorker), runWorker],
     ["scripts", scriptName(manifest, "producer", producerPath), runProducer],
   ];
-  const missing = await missingPackages(folder, manifest, typescript);
+  const tools = [...(needsTsx ? ["tsx"] : []), ...(typescript ? ["@types/node"] : [])];
+  const missing = await missingPackages(folder, manifest, tools);
   const members = [...scripts, ...missing];
   const wanted = members.filter(([group, name]) => mayOverwrite(group, manifest[group]?.[name]));
   const files: Readonly<Record<string, FileUpdate>> = {
     [tasksPath]: (before) => before ?? taskFile(style),
     [producerPath]: (before) => before ?? producerFile(style, tasksPath.slice(sourceDir.length)),
-    ...(typescript && { "tsconfig.json": (before) => before ?? TSCONFIG }),
+    ...(typescript && { "tsconfig.json": (before) => before ?? tsconfigFile(isNew) }),
     "package.json": () => {
       let text = isNew ? withMember(packageText, ["type"], "module") : packageText;
       for (const [group, name, value] of wanted) text = withMember(text, [group, name], value);
@@ -116,11 +124,17 @@ async function inspectProject(folder: string, language: "ts" | "js" | undefined)
   // resolve an import without an extension to an `.mts` file, so a bundled project gets `.ts`
   // files, unless an earlier run has already chosen `.mts`.
   const hasMts = recordedApp?.endsWith(".mts") || existsSync(join(folder, `${sourceDir}tasks.mts`));
-  const isBundled = typescript && !hasMts && (await usesBundler(folder));
+  const options = await compilerOptionsIn(folder);
+  const isBundled = typescript && !hasMts && /^bundler$/i.test(String(options.moduleResolution));
   const [ts, js] = isEsm || isBundled ? (["ts", "js"] as const) : (["mts", "mjs"] as const);
   const extension = typescript ? ts : js;
-  // Every tsconfig.json accepts imports ending in `.js`. The one we write also accepts `.ts`.
-  const imported = names.includes("tsconfig.json") ? js : extension;
+  // `node` needs an ES module that imports `.ts`. The tsconfig.json that we write accepts that;
+  // others may accept only `.js`.
+  const acceptsTs =
+    !names.includes("tsconfig.json") ||
+    options.allowImportingTsExtensions ||
+    options.rewriteRelativeImportExtensions;
+  const imported = acceptsTs && (isEsm || !isBundled) ? extension : js;
   const style: ProjectStyle = { typescript, extension, imported, awaits: isEsm || !typescript };
   return { packageText, manifest, isNew, recordedApp, sourceDir, style };
 }
@@ -133,13 +147,13 @@ function scriptName({ scripts }: Manifest, name: string, what: string): string {
   return mayOverwrite("scripts", script) || String(script).includes(what) ? name : `etask:${name}`;
 }
 
-/** Whether the project's tsconfig.json leaves imports to a bundler. */
-async function usesBundler(folder: string): Promise<boolean> {
+/** The options of the project's tsconfig.json, if it has one. */
+async function compilerOptionsIn(folder: string): Promise<TsConfigJson.CompilerOptions> {
   const path = join(folder, "tsconfig.json");
   const { parseTsconfig } = await import("get-tsconfig");
   // It may extend a file that is not installed or generated yet.
   const tsconfig: TsConfigJson = unlessThrows(() => parseTsconfig(path)) ?? looseJsonAt(path);
-  return /^bundler$/i.test(String(tsconfig.compilerOptions?.moduleResolution));
+  return tsconfig.compilerOptions ?? {};
 }
 
 function stemOf(path: string): string {
@@ -179,13 +193,13 @@ function freePaths(folder: string, sourceDir: string, extension: string): [strin
 async function missingPackages(
   folder: string,
   manifest: Manifest,
-  typescript: boolean,
+  tools: readonly string[],
 ): Promise<readonly Member[]> {
   const missing: Member[] = [];
   if (!isInstalled(folder, manifest, "etask")) {
     missing.push(["dependencies", "etask", await sourceOfThis(folder)]);
   }
-  for (const name of typescript ? ["tsx", "@types/node"] : []) {
+  for (const name of tools) {
     if (isInstalled(folder, manifest, name)) continue;
     missing.push(["devDependencies", name, await rangeOf(name)]);
   }

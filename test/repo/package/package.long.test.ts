@@ -270,10 +270,20 @@ const RECORDER = `
 `;
 
 describe("what etask init writes", () => {
+  const commonJs = { "package.json": '{ "type": "commonjs" }' };
+  const compiled = (more: object) => {
+    const compilerOptions = { module: "nodenext", types: ["node"], skipLibCheck: true, ...more };
+    return { ...commonJs, "tsconfig.json": JSON.stringify({ compilerOptions }) };
+  };
+  const tsc = join(ROOT, "node_modules", "typescript", "bin", "tsc");
+
   test.each([
-    ["an empty folder", {}],
-    ["a CommonJS project", { "package.json": "{}", "index.ts": "", "tsconfig.json": "{}" }],
-  ])("what it says to type next works in %s", async (name, files) => {
+    ["an empty folder", "node", {}],
+    ["a new package of npm", "node", commonJs],
+    ["a CommonJS project", "node", { ...commonJs, "index.ts": "export enum Size { Big }" }],
+    ["a project that imports ts", "node", compiled({ rewriteRelativeImportExtensions: true })],
+    ["a project that imports js", "tsx", compiled({})],
+  ])("in %s, it compiles, and runs with %s as it says", async (name, runner, files) => {
     const folder = join(project.folder, name.replaceAll(" ", "-"));
     await mkdir(folder);
     for (const [path, text] of Object.entries(files)) await writeFile(join(folder, path), text);
@@ -283,16 +293,23 @@ describe("what etask init writes", () => {
     expect(next).toHaveLength(2);
     const worker = spawn(next[0], { cwd: folder, shell: true, detached: true, stdio: "ignore" });
     try {
-      const { stdout } = await promisify(exec)(next[1], { cwd: folder, timeout: HANG_MS });
+      const { stdout, stderr } = await promisify(exec)(next[1], { cwd: folder, timeout: HANG_MS });
+      expect(stdout).toContain(`> ${runner} `);
+      expect(stderr).not.toMatch(/Warning/);
       expect(stdout).toMatch(/^\n> producer\n> .+\n\nenqueued as \w+\nHello, World!\n$/);
     } finally {
       process.kill(-(worker.pid ?? 0), "SIGKILL");
     }
+    expect(await project.node(tsc, "--noEmit", "-p", folder)).toEqual(said);
   });
 
-  test("the compiler has nothing to say against it", async () => {
-    const tsc = join(ROOT, "node_modules", "typescript", "bin", "tsc");
-    expect(await project.node(tsc, "-p", join(project.folder, "an-empty-folder"))).toEqual(said);
+  test("in a new project, the compiler refuses what node cannot run", async () => {
+    const folder = join(project.folder, "an-empty-folder");
+    await writeFile(join(folder, "enum.ts"), "export enum Size { Big }");
+    await writeFile(join(folder, "type.ts"), 'import { TaskView } from "etask";');
+    const { stdout } = await project.node(tsc, "-p", folder);
+    expect(stdout).toMatch(/enum.ts.*erasableSyntaxOnly/);
+    expect(stdout).toMatch(/type.ts.*verbatimModuleSyntax/);
   });
 });
 
