@@ -2,7 +2,7 @@
  * Many tasks at once, and how to continue if the store becomes unavailable half-way: `resume()`
  * enqueues the rest, and no task is created twice.
  *
- *   node --import tsx examples/bulk.ts
+ *   node examples/bulk.ts
  */
 import {
   createApp,

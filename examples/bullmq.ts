@@ -1,7 +1,7 @@
 /**
  * A program for BullMQ that runs on etask, and has gained a step: its retry charges nobody twice.
  *
- *   ETASK_STORE=embedded:.etask node --import tsx examples/bullmq.ts
+ *   ETASK_STORE=embedded:.etask node examples/bullmq.ts
  */
 import { type Job, Queue, QueueEvents, Worker } from "etask/bullmq";
 

@@ -1,7 +1,7 @@
 /**
  * A task as a class: for handlers with dependencies, such as a client or a setting.
  *
- *   node --import tsx examples/class-task.ts
+ *   node examples/class-task.ts
  */
 import { BaseTask, createApp, type TaskContext } from "etask";
 

@@ -2,7 +2,7 @@
  * Tasks that run programs: with arguments from the input, progress and a log. An endless one is
  * cancelled, and its child processes end with it.
  *
- *   node --import tsx examples/command.ts
+ *   node examples/command.ts
  */
 import { createApp } from "etask";
 import { commandTask } from "etask/tasks/command";

@@ -2,7 +2,7 @@
  * Your own kind of task, derived from an ordinary one: the common part is written once, and each
  * task of the kind defines only what differs.
  *
- *   node --import tsx examples/derive.ts
+ *   node examples/derive.ts
  */
 import { createApp, defineTask, FinalError, type TaskDefinition } from "etask";
 

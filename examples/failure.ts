@@ -2,7 +2,7 @@
  * How a task can fail or wait: postpone (`snooze`), retry at a time (`retryAt`), retry (throw), or
  * fail for good (`noRetry`); and how to cancel a running task.
  *
- *   node --import tsx examples/failure.ts
+ *   node examples/failure.ts
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask, snooze } from "etask";

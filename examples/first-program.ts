@@ -1,7 +1,7 @@
 /**
  * The first program: one file, no server. Tasks and results are stored in .etask.
  *
- *   node --import tsx examples/first-program.ts
+ *   node examples/first-program.ts
  */
 import { createApp, defineTask } from "etask";
 

@@ -2,7 +2,7 @@
  * Keep a list of tasks up to date: list them, then follow every change after the list. There is no
  * gap between the two, because a list includes its revision.
  *
- *   node --import tsx examples/follow.ts
+ *   node examples/follow.ts
  */
 import { createApp, defineTask, type TaskState } from "etask";
 

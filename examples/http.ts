@@ -2,7 +2,7 @@
  * Tasks that send HTTP requests. This server is busy at first, works in the background, and checks
  * the signature; the task needs no code for any of that.
  *
- *   node --import tsx examples/http.ts
+ *   node examples/http.ts
  */
 import { once } from "node:events";
 import { createServer } from "node:http";

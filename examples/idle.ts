@@ -2,7 +2,7 @@
  * Idle work. A scrub reads a disk block by block, only on a host with spare capacity, and after all
  * other tasks. When the host is needed for other work it stops, and later continues where it was.
  *
- *   node --import tsx examples/idle.ts
+ *   node examples/idle.ts
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask } from "etask";

@@ -2,7 +2,7 @@
  * Tasks that would block or kill their worker, each in its own thread or process: an endless loop,
  * a memory hog, one that exits, one that crashes. The worker survives them all.
  *
- *   node --import tsx examples/isolation.ts
+ *   node examples/isolation.ts
  *
  * The tasks are in a separate module, because the threads and processes load it.
  */

@@ -2,7 +2,7 @@
  * Three invoices at once per customer, ten calls a second to the service behind them, and a
  * customer with few tasks who does not wait for the one with many.
  *
- *   node --import tsx examples/limits.ts
+ *   node examples/limits.ts
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask } from "etask";

@@ -1,7 +1,7 @@
 /**
  * A workflow with two loops. etask numbers the names that they repeat: `mail.send#2`, `poll#3`.
  *
- *   node --import tsx examples/loop.ts
+ *   node examples/loop.ts
  */
 import { createApp, defineTask } from "etask";
 

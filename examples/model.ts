@@ -1,7 +1,7 @@
 /**
  * The whole model in one program: Task, Broker, Worker, Backend, Beat and a derived task.
  *
- *   node --import tsx examples/model.ts
+ *   node examples/model.ts
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask } from "etask";

@@ -1,5 +1,5 @@
 // A workflow begins in a folder, and ends on PostgreSQL. Needs `pg` and an unused schema:
-// node --import tsx examples/move.ts 'postgres://USER@HOST:PORT/DATABASE?schema=moved'
+// node examples/move.ts 'postgres://USER@HOST:PORT/DATABASE?schema=moved'
 import { execFileSync } from "node:child_process";
 import { EventEmitter, once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";

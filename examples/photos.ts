@@ -2,7 +2,7 @@
  * The jobs of a photo library: a scan passes pages of 10,000 paths, each larger than 1 MiB, and an
  * admin page shows the counts of each queue. It needs the embedded store or PostgreSQL.
  *
- *   node --import tsx examples/photos.ts
+ *   node examples/photos.ts
  */
 import { createApp, defineTask, FinalError } from "etask";
 

@@ -2,7 +2,7 @@
  * A payment goes through, but its answer is lost. The plan shows that a retry would charge again,
  * so the step is resolved with the charge that the bank has on record.
  *
- *   node --import tsx examples/recovery.ts
+ *   node examples/recovery.ts
  */
 import { createApp, defineTask } from "etask";
 

@@ -2,7 +2,7 @@
  * A delayed task and a recurring one: both are started by the Beat, which runs in the elected
  * worker process.
  *
- *   node --import tsx examples/schedule.ts
+ *   node examples/schedule.ts
  */
 import { createApp, defineTask } from "etask";
 

@@ -2,7 +2,7 @@
  * A post waits for its time in a workflow. Each edit replaces that workflow, which gives its slot
  * back first, so only the last text is published, and only once.
  *
- *   node --import tsx examples/social.ts
+ *   node examples/social.ts
  */
 import { createApp, defineTask } from "etask";
 

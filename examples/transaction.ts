@@ -1,5 +1,5 @@
 // An order and its task are committed together, or not at all. Needs `pg` and a database:
-// ETASK_STORE=postgres://USER:PASSWORD@HOST:PORT/DATABASE node --import tsx examples/transaction.ts
+// ETASK_STORE=postgres://USER:PASSWORD@HOST:PORT/DATABASE node examples/transaction.ts
 import { createApp, defineTask } from "etask";
 import pg from "pg";
 

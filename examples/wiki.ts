@@ -2,7 +2,7 @@
  * The jobs of a wiki: a burst of edits is indexed once, a document of more than 1 MiB is exported,
  * and an export that fails for good is marked as failed. It needs the embedded store or PostgreSQL.
  *
- *   node --import tsx examples/wiki.ts
+ *   node examples/wiki.ts
  */
 import { EventEmitter, once } from "node:events";
 import { createApp, defineTask } from "etask";

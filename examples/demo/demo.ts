@@ -25,7 +25,7 @@ const USAGE = `Usage: npm run demo [-- [--store URL] [--keep] [--dashboard]]
   --keep       leaves the folder and the tasks where they are, to look at.
   --dashboard  waits until you have opened the dashboard, to watch it in a browser.`;
 const NEXT = `In a browser: npm run demo -- --dashboard. Next, try the smallest program:
-  node --import tsx examples/first-program.ts
+  node examples/first-program.ts
   npx etask tasks list
 Then docs/guides/getting-started.md leads to a program of your own.`;
 const TIMEOUT_MS = 180_000;

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx examples/fleet/api.ts`: enqueues tasks for nodes, and shows their
+ * `node examples/fleet/api.ts`: enqueues tasks for nodes, and shows their
  * progress.
  *
  *   curl -X POST 'localhost:8080/node-1/disk.format?device=sda&request=ticket-81'

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx examples/fleet/run.ts [--store URL]`: a storage cluster of four nodes, with
+ * `node examples/fleet/run.ts [--store URL]`: a storage cluster of four nodes, with
  * its API and two workers, each in its own process. Without `--store` it uses `ETASK_STORE`, or
  * else an embedded store in a fresh folder.
  *

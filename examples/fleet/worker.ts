@@ -1,4 +1,4 @@
-/** `node --import tsx examples/fleet/worker.ts`: start as many of these as you like, anywhere. */
+/** `node examples/fleet/worker.ts`: start as many of these as you like, anywhere. */
 import { createApp } from "etask";
 import { nightly, tasks } from "./tasks.ts";
 

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx examples/observability/run.ts [--store URL]`: a small system, monitored
+ * `node examples/observability/run.ts [--store URL]`: a small system, monitored
  * by Prometheus.
  *
  * Two workers run tasks, a separate Beat reports on the queues, Prometheus scrapes all of them.

@@ -2,7 +2,7 @@
  * Enqueues a task and waits for its result from a worker process: start worker.ts in another
  * terminal, before or after this. Both use .etask, or the store that ETASK_STORE names.
  *
- *   node --import tsx examples/two-processes/producer.ts some words to count
+ *   node examples/two-processes/producer.ts some words to count
  */
 import { createApp } from "etask";
 import { countWords } from "./tasks.ts";

@@ -1,7 +1,7 @@
 /**
  * Runs tasks until it is stopped. Start as many of these as you like; see producer.ts.
  *
- *   node --import tsx examples/two-processes/worker.ts
+ *   node examples/two-processes/worker.ts
  */
 import { createApp } from "etask";
 import { countWords } from "./tasks.ts";

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx examples/upload/server.ts`: a page of your own with a bar that shows how far
+ * `node examples/upload/server.ts`: a page of your own with a bar that shows how far
  * its visitor's task is.
  *
  * The upload makes a task and answers with a token for it. The page follows that task and nothing

@@ -1,7 +1,7 @@
 /**
  * An order whose workers are killed half-way, and which continues where it was:
  *
- *   npm run build && node --import tsx examples/workflow/run.ts
+ *   npm run build && node examples/workflow/run.ts
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";

@@ -1,7 +1,8 @@
 /**
  * The README, "Getting started" and "Concepts" work as they are printed, and "Getting started" on
- * each store, with the oldest and the newest Node. test/repo/frameworks follows the web app's page.
+ * each store. test/repo/frameworks follows the web app's page.
  */
+import { once } from "node:events";
 import { readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -10,6 +11,7 @@ import { shownIn } from "../../repo/docs/commands.ts";
 import { type Page, readPages } from "../../repo/docs/pages.ts";
 import { Reader } from "../../repo/docs/reader.ts";
 import { SHELL_MS_MAX } from "../../repo/docs/shell.ts";
+import { start } from "../../repo/docs/terminal.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { makeProject } from "./project.ts";
@@ -39,10 +41,9 @@ async function programInManual(name: string): Promise<string> {
   return block;
 }
 
-async function initProject(node: string, store: string) {
-  const project = await makeProject({ ".env.local": `ETASK_STORE=${store}\n` }, node);
+async function initProject(store: string) {
+  const project = await makeProject({ ".env.local": `ETASK_STORE=${store}\n` });
   expect(await project.etask("init")).toMatchObject({ code: 0 });
-  await symlink(join(ROOT, "node_modules/tsx"), project.path("node_modules/tsx"));
   for (const name of ["tasks.ts", "producer.ts", "mail.ts"]) {
     await writeFile(project.path(name), await programInManual(name));
   }
@@ -85,11 +86,12 @@ describe("as printed, in an empty folder", { timeout: SHELL_MS_MAX }, () => {
   test("Getting started goes as it says, and then the program of Concepts runs", async () => {
     await using reader = await Reader.open();
     await reader.follow(pageAt("docs/guides/getting-started.md").blocks);
+    expect(await reader.run("cat package.json")).not.toContain("tsx");
     // The reader was told to leave the worker running.
     const { blocks } = pageAt("docs/concepts.md");
     await reader.follow(blocks);
     await reader.save("model.ts", blocks.find(({ language }) => language === "ts")?.text ?? "");
-    const results = (await reader.run("npx tsx model.ts")).trimEnd().split("\n").at(-1);
+    const results = (await reader.run("node model.ts")).trimEnd().split("\n").at(-1);
     expect(results?.split(", ").sort()).toEqual([
       "healthy",
       "sda is formatted",
@@ -98,13 +100,41 @@ describe("as printed, in an empty folder", { timeout: SHELL_MS_MAX }, () => {
   });
 });
 
-describe("the first hour", () => {
-  const node = process.execPath;
+describe("the program of the README", () => {
+  const text = pageAt("README.md").blocks.find(({ language }) => language === "ts")?.text ?? "";
 
+  test.each([
+    ["node", "node"],
+    ["tsx", join(ROOT, "node_modules/tsx/dist/cli.mjs")],
+  ])("greets behind a symbolic link, under %s", async (_, runner) => {
+    await using project = await makeProject({ "release/welcome.ts": text });
+    await symlink("release", project.path("current"));
+    const { lines, kill, ended } = start([runner, "current/welcome.ts"], project.path("."));
+    const first = await Promise.race([once(lines, "line"), ended]);
+    kill("SIGTERM");
+    await ended;
+    expect(first).toEqual(["Hello, new-user"]);
+  });
+
+  test("enqueues nothing in etask worker, nor in its isolated threads and processes", async () => {
+    const file = text.replace("export const app", `${ISOLATED}\n$&`);
+    await using project = await makeProject({ "welcome.ts": file });
+    const worker = project.start("worker --app welcome.ts");
+    await worker.line("stdout", (line) => line.includes("worker started"));
+    for (const name of ["thread", "child"]) {
+      expect((await project.etask(`enqueue ${name} --wait`)).stdout).toContain(`in a ${name}`);
+    }
+    worker.signal("SIGTERM");
+    expect(await worker.ended).toMatchObject({ code: 0, stderr: "" });
+    const { stdout } = await project.etask("tasks list");
+    expect(stdout.match(/\b(thread|child|welcome)\b/g)?.sort()).toEqual(["child", "thread"]);
+  });
+});
+
+describe("the first hour", () => {
   test.each(Object.entries(STORES))("works on %s", async (_, storeNamed) => {
-    await using project = await initProject(node, storeNamed("first-hour"));
-    const tsx = async (file: string) =>
-      (await project.node(file, { NODE_OPTIONS: "--import tsx" })).stdout;
+    await using project = await initProject(storeNamed("first-hour"));
+    const node = async (file: string) => (await project.node(file)).stdout;
     const etask = async (command: string) => {
       const { code, stdout, stderr } = await project.etask(command);
       expect(code, stderr).toBe(0);
@@ -121,7 +151,7 @@ describe("the first hour", () => {
     };
     try {
       await nextStart();
-      const [copied, mailed] = await Promise.all([tsx("producer.ts"), tsx("mail.ts")]);
+      const [copied, mailed] = await Promise.all([node("producer.ts"), node("mail.ts")]);
       expect(copied).toContain("succeeded 100");
       expect(mailed).toContain("sent to anna@example.com in attempt 3");
       const [, id] = /enqueued as (\w+)/.exec(copied) ?? [];

@@ -25,7 +25,7 @@ async function serveExample() {
     cwd: EXAMPLE,
     env: { ...process.env, ETASK_STORE: store, ETASK_KEY: key, PORT: "0", FORCE_COLOR: "0" },
   };
-  const server = spawn(process.execPath, ["--import", "tsx", "server.ts"], options);
+  const server = spawn(process.execPath, ["server.ts"], options);
   const closed = once(server, "close");
   const output: string[] = [];
   for (const each of [server.stdout, server.stderr]) each.on("data", (text) => output.push(text));
@@ -34,7 +34,7 @@ async function serveExample() {
     output: () => output.join(""),
     bytes: () => readFile(join(folder.path, "etask.mdb")),
     run: async (file: string) =>
-      (await promisify(execFile)(process.execPath, ["--import", "tsx", file], options)).stdout,
+      (await promisify(execFile)(process.execPath, [file], options)).stdout,
     async [Symbol.asyncDispose]() {
       server.kill("SIGKILL");
       await closed;

@@ -55,7 +55,7 @@ async function startExample(mockApi?: string) {
   const programs: Program[] = [];
   const start = (name: string, PORT = "0") => {
     const env = { ETASK_STORE: store, PORT, MOCK_API: mockApi ?? "" };
-    programs.push(new Program(["--import", "tsx", join(project.folder, name)], env));
+    programs.push(new Program([join(project.folder, name)], env));
     return programs.at(-1) as Program;
   };
   const browser = await startBrowser();

@@ -8,7 +8,7 @@ import { expectDemo } from "./stories.ts";
 failOnMistakes();
 
 const run = promisify(exec);
-const DEMO = ["--import", "tsx", "examples/demo/demo.ts"];
+const DEMO = ["examples/demo/demo.ts"];
 
 test.concurrent("demo: the tasks of a killed worker run again, and what it says to do next works as typed", async () => {
   await using demo = new Program(["scripts/demo.mjs"]);

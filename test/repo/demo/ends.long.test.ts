@@ -6,7 +6,7 @@ import { isAlive, openFolder, Program } from "../../support/program.ts";
 
 failOnMistakes();
 
-const DEMO = ["--import", "tsx", "examples/demo/demo.ts"];
+const DEMO = ["examples/demo/demo.ts"];
 
 /** Waits until the processes are gone: one that was killed is so a moment later. */
 async function expectGone(pids: readonly number[]): Promise<void> {

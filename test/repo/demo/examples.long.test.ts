@@ -1,6 +1,4 @@
-import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { compiledProgram } from "../../support/compiled-program.ts";
 import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { filesIn, textOf } from "../tidy/files.ts";
@@ -8,15 +6,9 @@ import { nodeOptionsOf, SAYS } from "./example-ends.ts";
 
 failOnMistakes();
 
-/** The module that its runners load is found by where it stands. */
-const AS_IT_STANDS = ["isolation.ts"];
-
 function example(name: string, store: string, ...args: string[]): Program {
-  const source = new URL(`../../../examples/${name}`, import.meta.url);
-  const program = AS_IT_STANDS.includes(name)
-    ? ["--import", "tsx", fileURLToPath(source)]
-    : [compiledProgram(source)];
-  return new Program([...nodeOptionsOf(name), ...program, ...args], { ETASK_STORE: store });
+  const program = `examples/${name}`;
+  return new Program([...nodeOptionsOf(name), program, ...args], { ETASK_STORE: store });
 }
 
 test.each(Object.entries(SAYS))("examples: %s runs", async (name, says) => {
@@ -52,7 +44,7 @@ test("examples: two-processes work together, whoever comes first", async () => {
 });
 
 test("examples: a workflow goes on although its workers are killed", async () => {
-  await using program = new Program(["--import", "tsx", "examples/workflow/run.ts"]);
+  await using program = new Program(["examples/workflow/run.ts"]);
   expect(await program.ended, program.text).toBe(0);
   const count = (text: string) => program.lines.filter((line) => line.includes(text)).length;
   expect([count("charges 90"), count("packs"), count("ships box 7"), count("killed")]).toEqual([

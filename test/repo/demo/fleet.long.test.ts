@@ -6,7 +6,7 @@ import { expectFleet } from "./stories.ts";
 
 failOnMistakes();
 
-const RUN = ["--import", "tsx", "examples/fleet/run.ts"];
+const RUN = ["examples/fleet/run.ts"];
 
 test("fleet: on an embedded store, a week with Python methods passes its checks", async () => {
   await using run = new Program(RUN);

@@ -1,11 +1,9 @@
 import { expect } from "vitest";
-import { compiledProgram } from "../../support/compiled-program.ts";
 import { Program } from "../../support/program.ts";
 
 /** Runs `examples/model.ts` on a store, and checks what it prints. */
 export async function expectModelExample(store: string): Promise<void> {
-  const file = compiledProgram(new URL("../../../examples/model.ts", import.meta.url));
-  await using program = new Program([file], { ETASK_STORE: store });
+  await using program = new Program(["examples/model.ts"], { ETASK_STORE: store });
   expect(await program.ended, program.text).toBe(0);
   expect(program.lines).toContain("sdb is formatted, sda is formatted, healthy");
   for (const device of ["sda", "sdb"]) {

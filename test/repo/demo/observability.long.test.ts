@@ -6,7 +6,7 @@ failOnMistakes();
 
 test("examples: observability sees numbers arrive, workers die and the alarm", async () => {
   await using folder = await openFolder();
-  const args = ["--import", "tsx", "examples/observability/run.ts"];
+  const args = ["examples/observability/run.ts"];
   await using program = new Program([...args, "--store", `embedded:${folder.path}`], {});
   expect(await program.ended, program.text).toBe(0);
   expect(program.lines.at(-1), program.text).toBe("all was seen");

@@ -24,8 +24,6 @@ test("fleet: it does the same with a role for one prefix of etcd, and leaves nei
   await server.ctl("user", "add", "fleet:s3cret");
   await server.ctl("user", "grant-role", "fleet", "fleet");
   await using run = new Program([
-    "--import",
-    "tsx",
     "examples/fleet/run.ts",
     "--store",
     `etcd://fleet:s3cret@127.0.0.1:${server.endpoint.port}//ufs/monitor/task`,

@@ -5,7 +5,6 @@ import { ROOT } from "../../../scripts/setup.mjs";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { jsonLines, makeSandbox } from "../../features/cli/command.ts";
 import { SETUPS } from "../../stores/postgres/setups.ts";
-import { compiledProgram } from "../../support/compiled-program.ts";
 import { failOnMistakes } from "../../support/no-mistakes.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { openFolder, Program } from "../../support/program.ts";
@@ -15,7 +14,6 @@ import { expectDemo, expectFleet } from "./stories.ts";
 failOnMistakes();
 
 const server = postgresForFile();
-const FIRST_PROGRAM = new URL("../../../examples/first-program.ts", import.meta.url);
 
 /** Runs Node with nothing but the variable to tell it the store. */
 function startOn(store: string, ...args: string[]): Program {
@@ -41,7 +39,7 @@ test("README: its program runs on PostgreSQL, until its workflow sleeps", async 
   await mkdir(join(folder.path, "node_modules"));
   await symlink(ROOT, join(folder.path, "node_modules", "etask"));
   await writeFile(join(folder.path, "welcome.mts"), text);
-  await using program = startOn(store, "--import", "tsx", join(folder.path, "welcome.mts"));
+  await using program = startOn(store, join(folder.path, "welcome.mts"));
   await program.line(/^Hello, new-user$/);
   await using app = await createApp({ store, beat: false });
   await expect
@@ -53,7 +51,7 @@ test("README: its program runs on PostgreSQL, until its workflow sleeps", async 
 
 test("first program: it runs on PostgreSQL, and the dashboard shows that store", async () => {
   await using sandbox = await makeSandbox(newStoreIn(server().url));
-  await using program = startOn(sandbox.store, compiledProgram(FIRST_PROGRAM));
+  await using program = startOn(sandbox.store, "examples/first-program.ts");
   expect(await program.ended, program.text).toBe(0);
   expect(program.lines).toContain("Hello, world!");
   await sandbox.within(async ({ tasks }) => {
@@ -108,14 +106,14 @@ test.each(SETUPS.filter(({ isPooled }) => isPooled))(
 
 test("fleet: it does the same on PostgreSQL, and leaves no task there", async () => {
   const store = newStoreIn(server().url);
-  await using run = startOn(store, "--import", "tsx", "examples/fleet/run.ts");
+  await using run = startOn(store, "examples/fleet/run.ts");
   await expectFleet(run);
   await expectUsedAndEmpty(store, 500);
 });
 
 test("workflow: the order goes on although its workers are killed, on PostgreSQL too", async () => {
   const store = newStoreIn(server().url);
-  await using run = startOn(store, "--import", "tsx", "examples/workflow/run.ts");
+  await using run = startOn(store, "examples/workflow/run.ts");
   expect(await run.ended, run.text).toBe(0);
   expect(run.lines).toContain("  ship       done, in attempt 2");
   await using app = await createApp({ store, beat: false });

@@ -24,7 +24,7 @@ const FLEET = "docs/guides/fleet.md";
 const ENQUEUE = `npx etask enqueue file.copy --input '{"parts":2}' --id-prefix copy/`;
 
 /** What another terminal does while a command of {@link WATCHING} waits for something. */
-const BESIDE = { "npx tsx follow.ts": ENQUEUE };
+const BESIDE = { "node follow.ts": ENQUEUE };
 
 /** The blocks of other pages that are a session by themselves, by how they begin. */
 const SESSIONS = {

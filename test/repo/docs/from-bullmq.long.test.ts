@@ -14,7 +14,7 @@ test("from BullMQ: the programs print what they promise, and the command shows i
   expect(printing).toHaveLength(2);
   for (const { path, text } of printing) {
     const [, promised] = /console\.log.* \/\/ (.+)/.exec(text) ?? [];
-    expect((await run(["tsx", path], env)).split("\n")).toContain(promised);
+    expect((await run(["node", path], env)).split("\n")).toContain(promised);
   }
   const [, list = ""] = /npx (etask tasks list.*)/.exec(blockWith("tasks list")) ?? [];
   const [, id = ""] = /^(\S+) .*succeeded/m.exec(await run(list.split(" "), env)) ?? [];

@@ -10,7 +10,7 @@ test("from Temporal: each program prints what it says", { timeout: 4 * RUN_MS_MA
   await using project = await writeProject(pages);
   expect(project.programs).toHaveLength(1);
   for (const { path, text } of project.programs) {
-    const args = ["ETASK_STORE=memory:", process.execPath, "--import", "tsx", path];
+    const args = ["ETASK_STORE=memory:", process.execPath, path];
     const { stdout, stderr } = await runIn(project.folder, "env", args, RUN_MS_MAX);
     expect(stdout, stderr).toBe(`${/\/\/ (.+)\n$/.exec(text)?.[1]}\n`);
   }

@@ -40,8 +40,8 @@ export async function run(words: readonly string[], folder: string, env = {}) {
   return { code: await ended, said };
 }
 
-/** Runs the programs that need nothing else. */
-export async function expectProgramsToEnd(project: Project): Promise<void> {
+/** Runs the programs that need nothing else, with the command that their manual names. */
+export async function expectProgramsToEnd(project: Project, runner = "node"): Promise<void> {
   const alone = project.programs.filter(
     ({ page, text }) =>
       page !== GETTING_STARTED &&
@@ -55,7 +55,7 @@ export async function expectProgramsToEnd(project: Project): Promise<void> {
     }`;
   await writeFile(join(project.folder, "all.mjs"), all);
   const env = { ETASK_STORE: "memory:", ETASK_KEY: Buffer.alloc(32, 1).toString("base64") };
-  const { code, said } = await run(["tsx", "all.mjs"], project.folder, env);
+  const { code, said } = await run([runner, "all.mjs"], project.folder, env);
   expect(code, said).toBe(0);
 }
 

@@ -79,3 +79,16 @@ test("manual: only the contents page links to the pages for contributors", () =>
   const pages = MANUAL.filter((path) => path !== "docs/README.md");
   expect(linesWith(/\]\([^)]*contributing\//, pages)).toEqual([]);
 });
+
+test("manual: programs run with node, and one sentence says when they need tsx", () => {
+  const others = [
+    "README.md",
+    "llms.txt",
+    "skills/etask/SKILL.md",
+    ...filesIn("examples", /\.(ts|md)$/),
+  ];
+  // Not the extension, nor the language of a block.
+  expect(linesWith(/(?<!\.|```)\btsx\b/, [...others, ...MANUAL])).toEqual([
+    expect.stringContaining("enums, decorators or path aliases"),
+  ]);
+});

@@ -9,7 +9,7 @@ import { SESSION_MS_MAX } from "./terminal.ts";
 /** Runs a program with a new embedded store, and expects no warning in its output. */
 async function expectPrinted(folder: string, path: string, text: string): Promise<void> {
   const [, promised] = /^console\.log\(.+\); \/\/ (.+)$/m.exec(text) ?? [];
-  const ended = await runIn(folder, process.execPath, ["--import", "tsx", path], SESSION_MS_MAX);
+  const ended = await runIn(folder, process.execPath, [path], SESSION_MS_MAX);
   expect(ended).toMatchObject({ code: 0, stdout: `${promised}\n`, stderr: "" });
 }
 

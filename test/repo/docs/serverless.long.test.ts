@@ -20,7 +20,7 @@ async function invoke(folder: string, store: string, times: number): Promise<str
     }
     process.exit();`;
   await writeFile(join(folder, "platform.ts"), platform);
-  const { lines, ended } = start(["tsx", "platform.ts"], folder, { ETASK_STORE: store });
+  const { lines, ended } = start(["node", "platform.ts"], folder, { ETASK_STORE: store });
   const output: string[] = [];
   for await (const line of lines) output.push(line);
   expect(await ended, output.join("\n")).toBe(0);

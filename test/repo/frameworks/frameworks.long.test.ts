@@ -209,7 +209,7 @@ test("frameworks: in a monorepo, the server never loads what only the worker nee
   await using terminals = new Terminals(folder);
   await terminals.run(["tsc", "--noEmit"]);
   terminals.start(["etask", "worker", "--app", "packages/tasks/tasks.ts"]);
-  expect(await terminals.run(["tsx", "packages/web/enqueue.ts"])).toBe("small-cat.jpg\n");
+  expect(await terminals.run(["node", "packages/web/enqueue.ts"])).toBe("small-cat.jpg\n");
   expect(terminals.text).toContain("a large library");
   expect(await terminals.stop(), terminals.text).toEqual([0]);
 });

@@ -143,7 +143,7 @@ async function expectNoOpenHandles(folder: string): Promise<void> {
 test.concurrent(
   "install: the tests in docs/guides/testing.md pass, and Jest finds no open handle",
   async () => {
-    const folder = await install(packed.tarball, "jest@30", "vitest@5", "tsx");
+    const folder = await install(packed.tarball, "jest@30", "vitest@5");
     await runIn(folder, "npm", ["pkg", "set", "type=module"], 90_000);
     const page = await readFile(join(ROOT, "docs/guides/testing.md"), "utf8");
     for (const [, text = "", name = ""] of page.matchAll(/```[jt]s\n(\/\/ (\S+)\n[\s\S]*?)```/g)) {
@@ -152,7 +152,7 @@ test.concurrent(
     const runners = [
       ["node_modules/jest/bin/jest.js", TIMEOUT_FLAG, "greet.test.cjs"],
       ["node_modules/vitest/vitest.mjs", "run", TIMEOUT_FLAG, ".test.ts"],
-      ["--import", "tsx", "--test", "trial.node.ts"],
+      ["--test", "trial.node.ts"],
     ];
     for (const args of runners) {
       const { code, stdout, stderr } = await runIn(folder, process.execPath, args, 90_000);

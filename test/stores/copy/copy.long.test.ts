@@ -115,8 +115,7 @@ test.concurrent("store copy: a running producer of the previous release loses no
 });
 
 test.concurrent("examples: move.ts ends its workflow on PostgreSQL", async () => {
-  const example = compiledProgram(new URL("../../../examples/move.ts", import.meta.url));
-  await using program = new Program([example, newStoreIn(server().url)]);
+  await using program = new Program(["examples/move.ts", newStoreIn(server().url)]);
   expect(await program.ended, program.text).toBe(0);
   expect(program.lines).toContain("42 EUR are paid");
   expect(program.lines.filter((line) => line === "invoice 7 is sent")).toHaveLength(1);

@@ -14,7 +14,6 @@ import {
   type Middleware,
   openStore,
 } from "../../../src/index.ts";
-import { compiledProgram } from "../../support/compiled-program.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgres-harness.ts";
 import { startPgBouncer } from "../../support/postgres-server.ts";
 import { Program } from "../../support/program.ts";
@@ -370,8 +369,9 @@ test("tx: a Queue of etask/bullmq adds jobs while its transaction fills the pool
 });
 
 test("tx: the example runs, and ends by itself", async () => {
-  const example = compiledProgram(new URL("../../../examples/transaction.ts", import.meta.url));
-  await using program = new Program([example], { ETASK_STORE: newStoreIn(server().url) });
+  await using program = new Program(["examples/transaction.ts"], {
+    ETASK_STORE: newStoreIn(server().url),
+  });
   expect(await program.ended, program.text).toBe(0);
   expect(program.text).toMatch(/^ROLLBACK: .*was rolled back.*\nCOMMIT: order 2 is shipped$/m);
 });

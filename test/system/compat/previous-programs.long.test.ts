@@ -62,7 +62,7 @@ test("previous release: its programs and examples compile", SESSION, async () =>
   expect(await run(["tsc", "-p", "."], project.folder)).toEqual({ code: 0, said: "" });
 });
 
-test("previous release: its programs run", SESSION, () => expectProgramsToEnd(project));
+test("previous release: its programs run", SESSION, () => expectProgramsToEnd(project, "tsx"));
 
 test("previous release: its tests pass", SESSION, () => expectTestsToPass(project));
 
