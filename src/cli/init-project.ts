@@ -12,7 +12,7 @@
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import type { TsConfigJson } from "get-tsconfig";
+import { parseTsconfig, type TsConfigJson } from "get-tsconfig";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeText } from "../base/text/decode-text.ts";
 import { unlessThrows } from "../base/unless-throws.ts";
@@ -124,7 +124,7 @@ async function inspectProject(folder: string, language: "ts" | "js" | undefined)
   // resolve an import without an extension to an `.mts` file, so a bundled project gets `.ts`
   // files, unless an earlier run has already chosen `.mts`.
   const hasMts = recordedApp?.endsWith(".mts") || existsSync(join(folder, `${sourceDir}tasks.mts`));
-  const options = await compilerOptionsIn(folder);
+  const options = compilerOptionsIn(folder);
   const isBundled = typescript && !hasMts && /^bundler$/i.test(String(options.moduleResolution));
   const [ts, js] = isEsm || isBundled ? (["ts", "js"] as const) : (["mts", "mjs"] as const);
   const extension = typescript ? ts : js;
@@ -148,9 +148,8 @@ function scriptName({ scripts }: Manifest, name: string, what: string): string {
 }
 
 /** The options of the project's tsconfig.json, if it has one. */
-async function compilerOptionsIn(folder: string): Promise<TsConfigJson.CompilerOptions> {
+function compilerOptionsIn(folder: string): TsConfigJson.CompilerOptions {
   const path = join(folder, "tsconfig.json");
-  const { parseTsconfig } = await import("get-tsconfig");
   // It may extend a file that is not installed or generated yet.
   const tsconfig: TsConfigJson = unlessThrows(() => parseTsconfig(path)) ?? looseJsonAt(path);
   return tsconfig.compilerOptions ?? {};

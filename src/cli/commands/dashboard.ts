@@ -86,7 +86,7 @@ async function serve(cli: Cli, options: Options): Promise<void> {
   using stop = catchStopSignals(cli.clock);
   await withApp(cli, options, async (app) => {
     // Loaded on demand, so that other commands start faster.
-    const { createServer } = await import("node:http");
+    const { createServer } = process.getBuiltinModule("node:http");
     const { createDashboard } = await import("../../dashboard/index.ts");
     const dashboard = createDashboard(app, {
       ...(label && { label }),

@@ -1,7 +1,6 @@
 import { relative } from "node:path";
 import { type Command, Option } from "commander";
 import type { Cli, GlobalOptions } from "../cli.ts";
-import { initProject } from "../init-project.ts";
 
 const EXAMPLES = `
 Never overwrites a file; it only adds missing entries to package.json and .gitignore. The
@@ -34,6 +33,7 @@ export function addInit(program: Command, cli: Cli): void {
 }
 
 async function init({ output }: Cli, where = ".", { ts, js }: InitOptions): Promise<void> {
+  const { initProject } = await import("../init-project.ts");
   const report = await initProject(where, ts ? "ts" : js ? "js" : undefined);
   if (output.json) {
     output.record(report);

@@ -119,14 +119,16 @@ describe("the program of the README", () => {
   test("enqueues nothing in etask worker, nor in its isolated threads and processes", async () => {
     const file = text.replace("export const app", `${ISOLATED}\n$&`);
     await using project = await makeProject({ "welcome.ts": file });
-    const worker = project.start("worker --app welcome.ts");
+    const env = { ETASK_STORE: `embedded:${project.path("store")}` };
+    const worker = project.start("worker --app welcome.ts", env);
     await worker.line("stdout", (line) => line.includes("worker started"));
     for (const name of ["thread", "child"]) {
-      expect((await project.etask(`enqueue ${name} --wait`)).stdout).toContain(`in a ${name}`);
+      const { stdout } = await project.etask(`enqueue ${name} --wait`, env);
+      expect(stdout).toContain(`in a ${name}`);
     }
     worker.signal("SIGTERM");
     expect(await worker.ended).toMatchObject({ code: 0, stderr: "" });
-    const { stdout } = await project.etask("tasks list");
+    const { stdout } = await project.etask("tasks list", env);
     expect(stdout.match(/\b(thread|child|welcome)\b/g)?.sort()).toEqual(["child", "thread"]);
   });
 });
