@@ -32,13 +32,11 @@ export async function findInConda(name, programs = [name], packages = programs) 
 }
 
 /**
- * Installs packages of conda-forge into a new folder, by default for this `platform`.
+ * Installs packages of conda-forge into a new folder.
  * @param {readonly string[]} packages
  * @param {string} folder
- * @param {string} [platform]
  */
-export async function fromConda(packages, folder, platform) {
+export async function fromConda(packages, folder) {
   const args = ["create", "-qy", "--override-channels", "-c", "conda-forge", ...packages];
-  if (platform) args.push("--platform", platform);
   await promisify(execFile)("micromamba", [...args, "-p", folder], { timeout: INSTALL_MS_MAX });
 }

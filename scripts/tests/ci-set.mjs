@@ -38,7 +38,6 @@ export const ONLY_FOR_RELEASE = [
   // They repeat other tests on a further server or system.
   "test/stores/conformance/etcd-3.4.long.test.ts",
   "test/repo/mac/mac.long.test.ts",
-  "test/repo/platforms/wine.long.test.ts",
   // They need programs that neither Debian nor npm has.
   "test/repo/ci/actionlint.test.ts",
   "test/repo/deploy/judged.long.test.ts",

@@ -5,7 +5,6 @@ import { findEtcd, variable } from "../etcd.mjs";
 import { ensurePgpool, ensurePostgres, ensurePostgres18, findPostgres } from "../postgres.mjs";
 import { ensurePython } from "../python.mjs";
 import { Refusal, run, say } from "../setup.mjs";
-import { ensureWine } from "../wine.mjs";
 import { isWaived } from "./missing.mjs";
 
 /** The servers of the smoke tests. Returns a `MissingProgram` for each that this system lacks. */
@@ -30,7 +29,6 @@ export async function prepareLong({ isStage, isRelease, hasStorms }) {
     if (hasPackages()) await install("python", () => ensurePython((need) => !isWaived(need)));
   }
   if (isRelease) await install("postgres-18", ensurePostgres18);
-  if (isRelease && hasPackages() && !hasStorms) await install("wine", ensureWine);
   return missingEtcds();
 }
 
