@@ -3,13 +3,12 @@ import { channel } from "node:diagnostics_channel";
 import { createApp } from "etask";
 import { late, stuck } from "./tasks.ts";
 
-const [url = "", queues = "", ttlMs = ""] = process.argv.slice(2);
+const [url = "", queues = ""] = process.argv.slice(2);
 channel("etask:beat:elected").subscribe(() => process.send?.("elected"));
 channel("etask:worker:started").subscribe(() => process.send?.("started"));
 channel("etask:task:taken").subscribe(() => process.send?.("taken"));
 process.once("disconnect", () => process.exit(1));
 process.channel?.unref();
 
-const lease = ttlMs === "" ? {} : { leaseTtl: Number(ttlMs) };
-await using app = await createApp({ store: url, tasks: [late, stuck], beat: lease });
-await app.createWorker({ queues: queues.split(","), concurrency: 50, ...lease }).run();
+await using app = await createApp({ store: url, tasks: [late, stuck] });
+await app.createWorker({ queues: queues.split(","), concurrency: 50 }).run();

@@ -18,7 +18,6 @@ import { taskCost } from "./peers/scenarios/task-cost.ts";
 import { transactionalSteps } from "./peers/scenarios/workflows.ts";
 import { SCENARIOS } from "./peers/scenarios.ts";
 import { FULL, QUICK } from "./peers/sizes.ts";
-import { printStartTimes } from "./peers/start-times.ts";
 
 const NAMES = ["etask-postgres", "bullmq-postgres", "graphile", "graphile-tuned", "pg-boss"];
 const SHARED = ["singles", "one-caller", "bulk", "drain", "light", "awaited", "slow-flush"];
@@ -45,5 +44,3 @@ await compare({
   quick: QUICK,
   mark: "postgres",
 });
-const whole = !process.argv.some((word) => /^--(dry|only|scenarios)/.test(word));
-if (whole && !process.exitCode) await printStartTimes(200);

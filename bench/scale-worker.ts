@@ -33,12 +33,7 @@ await using app = await createApp({ store: meter, tasks: [taskMs === "0" ? empty
 const worker = app.createWorker({ queues: [queue], concurrency: 100 });
 await worker.start();
 process.send?.({ finished });
-let said = 0;
-const report = setInterval(() => {
-  // A worker that has nothing to do is measured for what it does then.
-  if (finished !== said) process.send?.({ finished });
-  said = finished;
-}, REPORT_MS);
+const report = setInterval(() => process.send?.({ finished }), REPORT_MS);
 await new Promise<void>((resolve) => {
   process.once("message", () => resolve());
   process.once("disconnect", () => resolve());
