@@ -47,7 +47,7 @@ async function measureHere(store: string): Promise<number> {
 
 async function measureProcess(count: number): Promise<number> {
   await using server = await startPostgres();
-  const program = [...process.execArgv, fileURLToPath(import.meta.url), ...process.argv.slice(2)];
+  const program = [fileURLToPath(import.meta.url), ...process.argv.slice(2)];
   const own = ["--workers", String(count), "--store", server.url];
   const { stdout } = await promisify(execFile)(process.execPath, [...program, ...own]);
   return Number(stdout);

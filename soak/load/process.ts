@@ -20,7 +20,7 @@ export class LoadProcess {
   private constructor(setup: Setup, onAccident: (what: string) => void) {
     this.name = setup.name;
     const child = fork(PROGRAM, [JSON.stringify(setup)], {
-      execArgv: ["--expose-gc", "--import", "tsx"],
+      execArgv: ["--expose-gc"],
       stdio: ["ignore", "inherit", "inherit", "ipc"],
     });
     this.#child = child;

@@ -9,7 +9,7 @@ const FOLDER = join(ROOT, ".cache", "programs");
 
 /**
  * Compiles a program of the tests, or a module of tasks; returns its path. Node starts it at once,
- * while loading the sources through tsx takes more than a second of computing for each process. In
+ * while each process would otherwise load hundreds of sources and strip their types. In
  * it, `import.meta.url` is where its source stands.
  *
  * What it imports of the package's own modules (`src/index.ts` and the like) is the package, as for

@@ -28,8 +28,7 @@ export async function peerVersion(name: string): Promise<string> {
  * @throws Refusal when npm fails.
  */
 export async function ensurePeers(): Promise<void> {
-  // Not strict about engines: some peers ask for a newer Node than they need.
-  await installIn(FOLDER, "the peers", "--engine-strict=false");
+  await installIn(FOLDER, "the peers");
 }
 
 /** The first line that a program prints. */

@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 
 function node(args: readonly string[], env = process.env) {
-  return promisify(execFile)(process.execPath, ["--import", "tsx", ...args], { cwd: ROOT, env });
+  return promisify(execFile)(process.execPath, args, { cwd: ROOT, env });
 }
 
 const PIN = `

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx test/system/compat/record-0100.ts` records what 0.10.0 leaves half-way: a loop
+ * `node test/system/compat/record-0100.ts` records what 0.10.0 leaves half-way: a loop
  * with numbered steps, and BullMQ's jobs in each state, with a scheduler.
  */
 import type * as current from "../../../src/bullmq/index.ts";

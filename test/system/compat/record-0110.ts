@@ -1,5 +1,5 @@
 /**
- * `node --import tsx test/system/compat/record-0110.ts` records what 0.11.0 leaves half-way: a
+ * `node test/system/compat/record-0110.ts` records what 0.11.0 leaves half-way: a
  * workflow with the note of an enqueue, and a call by name whose key has an entry under `ran/`.
  */
 import { createWorld } from "../../support/world.ts";

@@ -1,4 +1,4 @@
-/** `node --import tsx test/system/compat/record-050.ts` records what 0.5.0 leaves half-way. */
+/** `node test/system/compat/record-050.ts` records what 0.5.0 leaves half-way. */
 import type { App } from "../../../src/index.ts";
 import { LARGE_LIMITS } from "../../../src/store/limits.ts";
 import { buildRelease } from "../../support/releases.ts";

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx test/system/compat/record-060.ts` records what 0.6.0 leaves half-way, in a
+ * `node test/system/compat/record-060.ts` records what 0.6.0 leaves half-way, in a
  * store of layout 3 that was restored from a backup and is paused for a review.
  */
 import type { App } from "../../../src/index.ts";

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx test/system/compat/record-070.ts` records what 0.7.0 leaves half-way: cancels
+ * `node test/system/compat/record-070.ts` records what 0.7.0 leaves half-way: cancels
  * without undos, a workflow that a bad deploy has paused, and an edited schedule.
  */
 import { buildRelease } from "../../support/releases.ts";

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx test/system/compat/record-080.ts` records what 0.8.0 leaves half-way: a
+ * `node test/system/compat/record-080.ts` records what 0.8.0 leaves half-way: a
  * workflow in each phase of accepting code, and the open alert of a failed task.
  */
 import type { AlertSender } from "../../../src/index.ts";

@@ -1,5 +1,5 @@
 /**
- * `node --import tsx test/system/compat/record-090.ts` records what 0.9.0 leaves half-way: a
+ * `node test/system/compat/record-090.ts` records what 0.9.0 leaves half-way: a
  * workflow whose child has ended twice, and a task that has failed with a routine error.
  */
 import { createWorld } from "../../support/world.ts";

@@ -3,7 +3,7 @@ import type { Costs } from "./measure-costs.ts";
 /**
  * What each step of a task may cost at most, see `measure-costs.ts`. These figures are the price
  * of a task on every store, whatever machine it runs on. The last three are what the program itself
- * needs (`measure-allocations.ts`), and leave room for the versions of Node, which differ by 5 %.
+ * needs (`measure-allocations.ts`), and leave 5 % of room for updates of Node.
  * Who raises one makes etask dearer for everybody, and says in the commit what is had for it; who
  * makes a step cheaper lowers its row. `npm run bench -- costs` prints what is measured.
  */

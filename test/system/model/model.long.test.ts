@@ -18,7 +18,7 @@ test.each(MODES)("model: the engine follows the rules in the mode %s", async (mo
     if (verdict.kind === "different") reports.push(verdict.report());
   });
   const more =
-    "For both traces: node --import tsx test/system/model/run.ts --runs 1 --seed N --mode M";
+    "For both traces: node test/system/model/run.ts --runs 1 --seed N --mode M";
   expect(reports.join("\n\n"), more).toBe("");
   expect(unjudged / runs, [...reasons].join("\n")).toBeLessThanOrEqual(UNJUDGED_SHARE_MAX);
 });
@@ -27,7 +27,7 @@ test.each(MODES)("model: repeated names change no outcome in the mode %s", async
   const reports: string[] = [];
   const note = (verdict: Verdict) => verdict.kind === "different" && reports.push(verdict.report());
   await checkMany(1, extent(2, 30), mode, note, repeating);
-  const more = "Replay one: node --import tsx test/system/model/run.ts --repeats --runs 1 --seed N";
+  const more = "Replay one: node test/system/model/run.ts --repeats --runs 1 --seed N";
   expect(reports.join("\n\n"), `${more} --mode M`).toBe("");
 });
 

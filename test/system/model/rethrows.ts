@@ -3,7 +3,7 @@
  * again. Their steps share a few names, and each returns its own label. So a use that gets another
  * label has got the record of another use, which must never happen after an unforced retry.
  *
- *     node --import tsx test/system/model/run.ts --rethrows --seed 1 --runs 300
+ *     node test/system/model/run.ts --rethrows --seed 1 --runs 300
  */
 import { isEtaskError } from "../../../src/base/errors.ts";
 import { defineTask, type TaskContext } from "../../../src/index.ts";

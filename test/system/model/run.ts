@@ -1,7 +1,7 @@
 /**
  * Plays random programs on the model and on the engine, and prints where they differ:
  *
- *     node --import tsx test/system/model/run.ts --seed 1 --runs 800 [--mode crash] [--codec]
+ *     node test/system/model/run.ts --seed 1 --runs 800 [--mode crash] [--codec]
  *       [--repeats | --rethrows]
  *
  * Without a mode all modes share the runs. `--runs 1` prints the program, both traces and the

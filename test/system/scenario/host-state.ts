@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-// An import of node:http would make newer versions of Node install their dispatcher.
+// An import of node:http would make Node install its dispatcher.
 const load = createRequire(import.meta.url);
 // Node wraps process.chdir when it loads this module.
 load("node:worker_threads");

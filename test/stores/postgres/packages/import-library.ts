@@ -8,7 +8,7 @@ const GENERATED_FROM = `${ROOT}/${FOLDER}/node_modules/.generated-from`;
 
 /** Installs the libraries if they are missing, and generates Prisma's client. */
 export async function ensureLibraries(): Promise<void> {
-  await installIn(FOLDER, "the SQL libraries", "--engine-strict=false", "--ignore-scripts");
+  await installIn(FOLDER, "the SQL libraries", "--ignore-scripts");
   const schema = await readFile(`${ROOT}/${FOLDER}/schema.prisma`, "utf8");
   if (schema === (await readFile(GENERATED_FROM, "utf8").catch(() => ""))) return;
   const env = { ...process.env, CHECKPOINT_DISABLE: "1" };
