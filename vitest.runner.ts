@@ -27,12 +27,14 @@ export default class Runner extends TestRunner {
   #cpuSecondsBefore: number | undefined;
 
   async onBeforeCollect(): Promise<void> {
+    if (this.config.name?.startsWith("quick")) process.on("warning", refuseWarning);
     if (process.env.ETASK_TESTS_MEASURE) this.#cpuSecondsBefore = cpuSecondsWithChildren();
     const folder = process.env.ETASK_TESTS_COVERAGE;
     if (folder) this.#writeCoverage = await recordCoverage(folder);
   }
 
   override async onAfterRunFiles([file]: File[] = []): Promise<void> {
+    process.off("warning", refuseWarning);
     if (file) await this.#writeCoverage?.(file.name);
     super.onAfterRunFiles();
   }
@@ -58,6 +60,12 @@ export default class Runner extends TestRunner {
     }
     await super.onAfterRunSuite(suite);
   }
+}
+
+/** Vitest reports the error, and fails the run. */
+function refuseWarning(warning: Error): never {
+  const advice = "Remove its cause, or assert it with captureWarnings of test/support/warnings.ts.";
+  throw new Error(`A test has emitted a warning. ${advice}\n${warning.stack}`);
 }
 
 function leaveOut(task: Task): void {

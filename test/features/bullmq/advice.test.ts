@@ -7,6 +7,7 @@ import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { defineTask } from "../../../src/index.ts";
 import { noteEvents } from "../../support/events.ts";
 import { faultsOfParts } from "../../support/finding-parts.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { openShop } from "./shop.ts";
 
 type Shop = Awaited<ReturnType<typeof openShop>>;
@@ -183,11 +184,13 @@ test("bullmq: a Worker that starts before that of a scheduler does not warn", as
 });
 
 test("bullmq: a job's timeout has no effect, and an invalid warnAfter adds no job", async () => {
+  const warned = captureWarnings();
   const shop = await openShop();
   await shop.work(() => shop.world.clock.sleep(4_000));
   expect(await stateAfter(shop, await shop.add("a", { timeout: 1_000 } as object))).toBe(
     "succeeded",
   );
+  expect(warned()).toEqual(["The option timeout of a job has no effect, as in BullMQ."]);
   const jobs = ["1h", "soon"].map((warnAfter) => ({
     name: "a",
     data: 1,

@@ -1,17 +1,12 @@
 // What applications on BullMQ 5 and 6 write beside the common calls.
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import whole, * as bull from "../../../src/bullmq/index.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { openCounted } from "./lists/counted.ts";
 import { next, open } from "./quick.ts";
 
-function warnings(): () => unknown[] {
-  const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-  onTestFinished(() => spy.mockRestore());
-  return () => spy.mock.calls.map(([text]) => text);
-}
-
 test("bullmq: options that BullMQ ignores are kept, with one warning each", async () => {
-  const warned = warnings();
+  const warned = captureWarnings();
   const { queueOf, work } = await open();
   const queue = queueOf("mail", Object({ ownOfQueue: 1, defaultJobOptions: { ownDefault: 2 } }));
   const worker = work(async ({ opts }) => opts, Object({ ownOfWorker: 3 }));
@@ -95,7 +90,7 @@ test("bullmq: a closed Queue goes on working only if it was given a client", asy
 });
 
 test("bullmq: a jobId among the defaults is ignored, with a warning", async () => {
-  const warned = warnings();
+  const warned = captureWarnings();
   const queue = (await open()).queueOf("mail", Object({ defaultJobOptions: { jobId: "one" } }));
   await queue.add("a", 1);
   await queue.addBulk([2, 3].map((data) => ({ name: "a", data })));

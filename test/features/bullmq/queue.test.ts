@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { FlowProducer, Queue, Worker } from "../../../src/bullmq/index.ts";
 import { requireRemoval } from "../../../src/bullmq/job-options.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { gate, next, open } from "./quick.ts";
 
 const HOUR = 3_600_000;
@@ -158,8 +159,7 @@ test("bullmq: what cannot be honoured is refused by name", async () => {
 
 test("bullmq: priorities run lowest first, and two on one level are warned of", async () => {
   const { queue, work } = await open();
-  const warning = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-  onTestFinished(() => warning.mockRestore());
+  const warned = captureWarnings();
   for (const priority of [20, 30, 2, 1, 0]) await queue.add("a", priority, { priority });
   const completed = await next(
     work(async ({ data }) => data),
@@ -167,5 +167,5 @@ test("bullmq: priorities run lowest first, and two on one level are warned of", 
     5,
   );
   expect(completed.map(([, result]) => result)).toEqual([0, 1, 2, 20, 30]);
-  expect(warning.mock.calls).toMatchObject([[expect.stringContaining("20 and 30"), {}]]);
+  expect(warned()).toEqual([expect.stringContaining("20 and 30")]);
 });

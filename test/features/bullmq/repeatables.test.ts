@@ -1,7 +1,8 @@
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import type { Job, JobsOptions, RepeatOptions } from "../../../src/bullmq/index.ts";
 import { scheduleName } from "../../../src/bullmq/names.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { next, open } from "./quick.ts";
 
 const HOUR = 3_600_000;
@@ -31,15 +32,6 @@ async function openRepeatables() {
       return job;
     },
   };
-}
-
-/** Returns a function that tells the layer's warnings so far. */
-function watchWarnings(): () => Promise<string[]> {
-  const seen: string[] = [];
-  const listener = ({ message }: Error) => void seen.push(message);
-  process.on("warning", listener);
-  onTestFinished(() => void process.off("warning", listener));
-  return () => new Promise((resolve) => process.nextTick(resolve, seen));
 }
 
 // The keys are those that BullMQ 5.81 gives.
@@ -233,7 +225,7 @@ test("bullmq: the jobs that 0.10 has stored for a scheduler have its options", a
 
 test("bullmq: what BullMQ ignores in a template is listed, and warned of once", async () => {
   const { queue, waiting, keys } = await openRepeatables();
-  const warnings = watchWarnings();
+  const warnings = captureWarnings();
   const ignored = { jobId: "x", delay: HOUR, repeat: YEARLY, deduplication: { id: "d" } };
   const opts = { ...ignored, attempts: 2 };
   for (const id of ["s", "t"])
@@ -246,17 +238,17 @@ test("bullmq: what BullMQ ignores in a template is listed, and warned of once", 
   expect((await queue.getJobScheduler("s"))?.template?.opts).toEqual(opts);
   const said = (name: string) =>
     `The option ${name} of a job template has no effect, as in BullMQ.`;
-  expect(await warnings()).toEqual(Object.keys(ignored).map(said));
+  expect(warnings()).toEqual(Object.keys(ignored).map(said));
   const lifo = queue.upsertJobScheduler("s", { every: HOUR }, { opts: { lifo: true } });
   await expect(lifo).rejects.toThrow("lifo");
 });
 
 test("bullmq: a repeatable job ignores delay, and startDate with every", async () => {
   const { add, coming } = await openRepeatables();
-  const warnings = watchWarnings();
+  const warnings = captureWarnings();
   const job = await add({ every: DECADE, startDate: FUTURE }, { delay: HOUR });
   expect(await coming(job, 1)).toEqual([MULTIPLE]);
-  expect((await warnings()).join()).toMatch(/delay of a repeatable.*startDate of a repeatable/);
+  expect(warnings().join()).toMatch(/delay of a repeatable.*startDate of a repeatable/);
 });
 
 test.each<[JobsOptions, string]>([

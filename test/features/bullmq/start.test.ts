@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import * as first from "../../../src/bullmq/index.ts";
 import { createApp, StoreDeniedError, StoreFullError } from "../../../src/index.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { next, open } from "./quick.ts";
 
 /** A copy of the layer, as a bundler makes for each entry point. */
@@ -28,11 +29,15 @@ test("bullmq: two copies of the layer share ETASK_STORE, and keep their Workers"
   ]);
 });
 
-test("bullmq: useApp applies to every copy of the layer", async () => {
+test("bullmq: useApp applies to every copy of the layer, and warns if it is late", async () => {
+  const warned = captureWarnings();
   const second = await copy("route");
+  vi.stubEnv("ETASK_STORE", "memory:");
+  await closing(new second.Queue("early")).waitUntilReady();
   const { app, work } = await open();
   first.useApp(app);
   onTestFinished(() => first.useApp(undefined));
+  expect(warned()).toEqual([expect.stringContaining("useApp was called after a Queue")]);
   await work(async () => "ran").waitUntilReady();
   const job = await closing(new second.Queue("mail")).add("a", {});
   expect(await job.waitUntilFinished()).toBe("ran");

@@ -17,8 +17,7 @@ test.each(MODES)("model: the engine follows the rules in the mode %s", async (mo
   const { unjudged, reasons } = await checkMany(1, runs, mode, (verdict) => {
     if (verdict.kind === "different") reports.push(verdict.report());
   });
-  const more =
-    "For both traces: node test/system/model/run.ts --runs 1 --seed N --mode M";
+  const more = "For both traces: node test/system/model/run.ts --runs 1 --seed N --mode M";
   expect(reports.join("\n\n"), more).toBe("");
   expect(unjudged / runs, [...reasons].join("\n")).toBeLessThanOrEqual(UNJUDGED_SHARE_MAX);
 });
