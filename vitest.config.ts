@@ -103,6 +103,8 @@ export default defineConfig({
     // Shorter, so that a poll can report what it has seen.
     expect: { poll: { timeout: HANG_MS * 0.75 } },
     retry: 0,
+    // Later runs transform only the files that have changed.
+    fsModuleCache: true,
     sequence: JSON.parse(process.env.ETASK_TESTS_SEQUENCE ?? "{}"),
     // What was compiled already is for Node to load.
     server: { deps: { external: [/\/\.cache\/(modules|programs)\//] } },

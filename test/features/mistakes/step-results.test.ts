@@ -1,6 +1,6 @@
 /** Rule 21: what JSON loses of a step's result stops the workflow only when it is read. */
 import { expect, test } from "vitest";
-import { defineTask, FinalError, type TaskContext } from "../../../src/index.ts";
+import { type Duration, defineTask, FinalError, type TaskContext } from "../../../src/index.ts";
 import { runHandler } from "../../../src/testing/index.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -32,21 +32,21 @@ async function paid(first: Code, { hasUndo = true } = {}) {
     async run(_: undefined, ctx) {
       await ctx.step("reserve", () => {}, hasUndo ? { undo: note("released") } : {});
       const result = await code(ctx, note);
-      await ctx.sleep("packing", "1h");
+      await ctx.sleep("packing", "3m");
       return result ?? "shipped";
     },
   });
   const app = await world.app([order, loadUser, findUser, post, echo]);
   await world.drive(app.createWorker({ awake: 0 }).start());
   const handle = await world.drive(order.delay(undefined));
-  await world.clock.advance("10m");
+  await world.clock.advance("1m");
   return {
     ...{ world, app, handle, did },
     deploy(next: Code) {
       code = next;
     },
     async outcome() {
-      await world.clock.advance("2h");
+      await world.clock.advance("6m");
       const { state, result, error } = (await world.drive(app.tasks.get(handle.id))) ?? {};
       return { state, result, error, did };
     },
@@ -187,7 +187,7 @@ test.each<[string, (ctx: TaskContext) => Promise<User>]>([
 test("getter: a pause lets a running step end, and its end is no permission to go on", async () => {
   await using order = await paid(async (ctx, note) => {
     const slow = () => order.world.clock.sleep(5_000).then(note("packed"));
-    await ctx.sleep("start", "20m");
+    await ctx.sleep("start", "2m");
     const payOut = async () => (await load(ctx)).isBlocked || ctx.step("pay", note("paid"));
     await Promise.all([ctx.step("pack", slow), payOut()]);
   });
@@ -196,19 +196,24 @@ test("getter: a pause lets a running step end, and its end is no permission to g
   expect(await order.outcome()).toMatchObject({ ...PAUSED, did: ["packed"] });
 });
 
-test("getter: a pause does not repeat the handler's work outside of steps", async () => {
+async function expectNoRepeat(time: Duration) {
   await using order = await paid(async (ctx, note) => {
     const user = await load(ctx);
     note("posted")();
     return user.isBlocked;
   });
-  await order.world.clock.advance("2d");
+  await order.world.clock.advance(time);
   expect(await order.outcome()).toMatchObject({ ...PAUSED, did: ["posted"] });
   const { reasons } = await order.world.drive(order.app.tasks.why(order.handle.id));
   const text = expect.stringContaining("It is replayed when a worker starts");
   // Its undos can run, so nothing advises a cancel without them.
   expect(reasons).toMatchObject([{ text }]);
-});
+}
+
+test("getter: a pause does not repeat the handler's work outside of steps", () =>
+  expectNoRepeat("3h"));
+
+test("getter: nor does it in two days", { tags: "long" }, () => expectNoRepeat("2d"));
 
 test("getter: with atMostOnce, the workflow fails instead", async () => {
   await using world = createWorld();
