@@ -109,7 +109,7 @@ test.concurrent(
 test.concurrent(
   "install: older TypeScript finds the types from CommonJS",
   async () => {
-    const folder = await install(packed.tarball, "typescript@5.0", "@types/node@20");
+    const folder = await install(packed.tarball, "typescript@5.0", "@types/node@26");
     const program =
       'import { createApp } from "etask";\nimport { rpcTask } from "etask/tasks/rpc";\n';
     await writeFile(join(folder, "app.ts"), `${program}export const all = [createApp, rpcTask];\n`);
