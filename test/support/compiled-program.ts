@@ -9,8 +9,8 @@ const FOLDER = join(ROOT, ".cache", "programs");
 
 /**
  * Compiles a program of the tests, or a module of tasks; returns its path. Node starts it at once,
- * while each process would otherwise load hundreds of sources and strip their types. In
- * it, `import.meta.url` is where its source stands.
+ * while each process would otherwise load hundreds of sources and strip their types. In it,
+ * `import.meta.url` is where its source stands.
  *
  * What it imports of the package's own modules (`src/index.ts` and the like) is the package, as for
  * users. Anything else of `src/` becomes part of it, with classes of its own: an error that the
