@@ -312,7 +312,7 @@ function printReader(type) {
   return chunks.join("\n\n");
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   for (const { source, target, generate } of [
     { source: ETCD_SOURCE, target: ETCD_TARGET, generate: generateCodec },
     { source: AGENT_SOURCE, target: AGENT_TARGET, generate: generateDescriptor },

@@ -182,7 +182,8 @@ export function complain(error) {
 }
 
 /**
- * Whether the module at `url` is the program that was started.
+ * Whether the module at `url` is the program that was started. The set-up also runs on a Node
+ * without `import.meta.main`.
  * @param {string} url
  */
 export function isMain(url) {

@@ -254,19 +254,16 @@ function opens(store: string): string {
   `;
 }
 
-/** Prints what is imported. `register` alone would do, but newer versions of Node warn of it. */
+/** Prints what is imported. */
 const RECORDER = `
-  import module from "node:module";
-  const hooks = \`
-    import { writeSync } from "node:fs";
-    export function load(url, context, next) {
-      writeSync(1, url + String.fromCharCode(10));
+  import { writeSync } from "node:fs";
+  import { registerHooks } from "node:module";
+  registerHooks({
+    load(url, context, next) {
+      writeSync(1, url + "\\n");
       return next(url, context);
-    }
-  \`;
-  const code = "data:text/javascript," + encodeURIComponent(hooks);
-  if (module.registerHooks) module.registerHooks(await import(code));
-  else module.register(code);
+    },
+  });
 `;
 
 describe("what etask init writes", () => {

@@ -140,7 +140,7 @@ export async function busyHour(count: number) {
   return { workers: traffic.read(), observer: observer.traffic.read(), metrics, historyMs, waits };
 }
 
-if (process.argv[1] === import.meta.filename) {
+if (import.meta.main) {
   const { workers, observer, historyMs, waits } = await busyHour(Number(process.argv[2] ?? 0));
   for (const { table, ...total } of [workers, observer]) console.log(table, "\n", total);
   console.log({ historyMs, waitMs: Math.max(...waits.mail), rescueMs: Math.max(...waits.slow) });

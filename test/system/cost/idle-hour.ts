@@ -151,7 +151,7 @@ export async function idleHour(situation: Situation) {
   return traffic.read();
 }
 
-if (process.argv[1] === import.meta.filename) {
+if (import.meta.main) {
   const options = {
     alerts: { type: "boolean" },
     lossy: { type: "boolean" },

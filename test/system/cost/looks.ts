@@ -58,7 +58,7 @@ export async function measureLooks(count: number, inputBytes: number) {
   return costs;
 }
 
-if (process.argv[1] === import.meta.filename) {
+if (import.meta.main) {
   const costs = await measureLooks(Number(process.argv[2]), Number(process.argv[3]));
   for (const [name, { all, ready }] of costs) {
     console.log(name, { calls: all.calls, bytes: all.bytes, ofReady: ready.bytes });
