@@ -210,7 +210,10 @@ test.each([
   [{ in: -1 }, /in must be a duration/],
   [{ in: "11y" }, /in must be a duration/],
   [{ in: "4000d" }, /in must be a duration/],
-  [{ at: "tomorrow" }, /at must be a Date or an ISO 8601 string with a time zone/],
+  [
+    { at: "tomorrow" },
+    /at must be a Date, a Temporal.Instant or an ISO 8601 string with a time zone/,
+  ],
   [{ at: "2030-01-01T00:00:00" }, /with a time zone/],
   [{ at: "2055-01-01T00:00:00Z" }, /at most 10 years from now/],
   [{ at: new Date("nonsense") }, /at must be a Date/],
