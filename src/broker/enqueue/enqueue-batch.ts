@@ -208,7 +208,6 @@ export class EnqueueBatch {
     // If the part was sent again after a lost response, the first request may still reach the store
     // and be applied.
     if (result.resent) this.#maybeStored.add(index);
-    else this.#maybeStored.delete(index);
     // The id is free, so the claim may be taken. `#sendSingly` finds the task that holds it.
     if (!existing && claimOf(spec) !== undefined) return undefined;
     // The existing task may be being cancelled or removed, which `#sendSingly` checks.

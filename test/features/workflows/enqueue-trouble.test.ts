@@ -1,6 +1,12 @@
 /** Trouble in its own store does not fail a handler that enqueues. */
 import { describe, expect, test } from "vitest";
-import { type AppOptions, defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
+import {
+  type AppOptions,
+  defineSignal,
+  defineTask,
+  type EnqueuePartialError,
+  type TaskContext,
+} from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { createResolvingStore } from "../../../src/store/resolving-store.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -128,6 +134,17 @@ describe("an outage", () => {
     await order.world.clock.advance("40s");
     order.store.trouble = undefined;
     expect(await order.outcome()).toMatchObject({ ...SENT, result: "created" });
+  });
+
+  test("a list whose answer was lost may be stored, whatever the next try is told", async () => {
+    const missing = (error: EnqueuePartialError) => error.missing.map(({ applied }) => applied);
+    await using order = await paid(inStep(() => receipt.delayMany(range(11)).catch(missing)));
+    const error = new StoreUnavailableError("The answer was lost.", "unknown");
+    order.store.trouble = () => ({ at: "before", error });
+    await order.fill();
+    await order.world.clock.advance("15s");
+    order.store.trouble = undefined;
+    expect(await order.outcome()).toMatchObject({ result: Array(11).fill("unknown") });
   });
 
   test("the loss of the lease ends the wait, and the step runs again", async () => {
