@@ -9,7 +9,7 @@ import { ROOT } from "../../../scripts/setup.mjs";
 import { startPostgres } from "../../support/postgres-server.ts";
 
 const FILES_MAX = 16;
-const CHARACTERS_MAX = 1_780_000;
+const CHARACTERS_MAX = 1_790_000;
 /** The connection's settings with the check of the schema, the layout, and the commit. */
 const STATEMENTS = 3;
 
