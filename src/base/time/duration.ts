@@ -84,8 +84,10 @@ function examplesWithin(min: number, max: number): string {
 /** What to write instead of an invalid duration, to append to a message; may be empty. */
 export function adviceForDuration(given: unknown): string {
   const text = plainDuration(given);
+  if (text instanceof Promise) return " Await it first.";
   if (typeof text !== "string") return "";
-  const varies = " Months and years vary in length: use days or weeks.";
+  const varies =
+    " Months and years vary in length: use days or weeks. For the calendar, use a date or cron.";
   if (/^-?P[\dT]/i.test(text)) return /^[^T]*[MY]/i.test(text) ? varies : "";
   if (/\d\s*M(?![a-zA-Z])/.test(text)) return ' "M" is ambiguous: write "min" for minutes.';
   if (/\d\s*(mo|months?|y|yrs?|years?)(?![a-z])/i.test(text)) return varies;

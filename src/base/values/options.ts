@@ -80,18 +80,24 @@ export function requireKnownKeys(what: string, given: object, known: readonly st
 /** Only the first check of {@link requireKnownKeys}, for options that are copied before that. */
 export function requireOptions(what: string, given: unknown, known: readonly string[] = []): void {
   if (given !== null && typeof given === "object" && mayBeOptions(given, known)) return;
-  throw new InvalidOptionsError(`${what} must be an object of options; got ${shown(given)}.`);
+  const advice = given instanceof Promise ? " Await it first." : "";
+  throw new InvalidOptionsError(
+    `${what} must be an object of options; got ${shown(given)}.${advice}`,
+  );
 }
 
 /**
- * A date, a promise or another instance without fields would pass for empty options. An instance of
- * the user's own class counts as options if it has any of them, or a field that can be refused.
+ * A date, a promise or another instance that hides its content would pass for empty options. An
+ * instance counts as options if it has fields or a getter for one, or if its class has no members.
  */
 function mayBeOptions(given: object, known: readonly string[]): boolean {
   const prototype = Object.getPrototypeOf(given);
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return true;
-  const isBuiltIn = Object.prototype.toString.call(given) !== "[object Object]";
-  return !isBuiltIn && (Object.keys(given).length > 0 || known.some((key) => key in given));
+  if (Array.isArray(given)) return false;
+  if (Object.keys(given).length > 0) return true;
+  if (Object.prototype.toString.call(given) !== "[object Object]") return false;
+  const hasMembers = Reflect.ownKeys(prototype).some((key) => key !== "constructor");
+  return !hasMembers || known.some((key) => key in given);
 }
 
 /** What to write instead of the unknown option `key`, in a call that takes the `known` ones. */

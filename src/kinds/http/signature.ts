@@ -1,5 +1,6 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
+import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 
 /** Default name of the header with the signature. */
@@ -25,10 +26,12 @@ export function verifySignature(
   secret: string | readonly string[],
   header: string | readonly string[] | undefined,
   body: Uint8Array | string,
-  options: { readonly toleranceMs?: number; readonly clock?: Pick<Clock, "now"> } = {},
+  options: { readonly toleranceMs?: Duration; readonly clock?: Pick<Clock, "now"> } = {},
 ): boolean {
   requireKnownKeys("verifySignature", options, ["toleranceMs", "clock"]);
-  const { toleranceMs = TOLERANCE_MS, clock = systemClock } = options;
+  const { toleranceMs: tolerance = TOLERANCE_MS, clock = systemClock } = options;
+  const toleranceMs =
+    tolerance === Infinity ? Infinity : durationMs("toleranceMs", tolerance, 0, TEN_YEARS_MS);
   const [, seconds, digest = ""] = PATTERN.exec(String(header)) ?? [];
   if (seconds === undefined) return false;
   if (Math.abs(clock.now() - Number(seconds) * 1_000) > toleranceMs) return false;

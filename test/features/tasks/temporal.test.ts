@@ -2,6 +2,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { defineSignal, defineTask, retryAt, snooze } from "../../../src/index.ts";
+import { signBody, verifySignature } from "../../../src/kinds/http/signature.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -143,6 +144,14 @@ test("the text of a Duration means what Temporal says", async () => {
   await fc.assert(property);
 });
 
+test.each([60_000, "1m", "PT1M", Duration.from("PT1M")])("a signature expires after %s", (age) => {
+  const [secret, body, now] = ["s".repeat(32), "{}", 1_900_000_000_000];
+  const header = signBody(secret, body, now);
+  const isValidAfter = (ms: number) =>
+    verifySignature(secret, header, body, { toleranceMs: age, clock: { now: () => now + ms } });
+  expect([59_000, 61_000].map(isValidAfter)).toEqual([true, false]);
+});
+
 describe("an instance of a class", () => {
   class Span {
     readonly #ms = 5_000;
@@ -166,7 +175,7 @@ describe("an instance of a class", () => {
     },
   );
 
-  test("counts as options if it has one", async () => {
+  test("counts as options if it has one, or hides nothing", async () => {
     class Later {
       readonly in = "1h";
     }
@@ -178,6 +187,7 @@ describe("an instance of a class", () => {
     await using world = createWorld();
     await world.app([job]);
     await job.delay(undefined, { timeout: new Timeout() });
+    await job.delay(undefined, new (class NoneSet {})());
     expect((await (await job.delay(undefined, new Later())).state()).state).toBe("scheduled");
   });
 });

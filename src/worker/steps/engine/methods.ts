@@ -251,7 +251,8 @@ function waitingMethods(requester: Requester): Pick<TaskSteps, "sleep" | "waitFo
     sleep: (name, time, ...extra) => {
       requireNoOptions("ctx.sleep", extra);
       if (time === undefined) {
-        throw misused('ctx.sleep takes a name and a time, as in ctx.sleep("wait", "1h")', name);
+        const usage = 'ctx.sleep takes a name and a time, as in ctx.sleep("wait", "1h")';
+        throw new InvalidOptionsError(`${usage}; got ${shown(name)}, and undefined as the time.`);
       }
       const create = (step: Step) => new WaitWork(step, undefined, () => dueOf(time, now()));
       return requester.request(name, { kind: "time" }, create);
