@@ -16,7 +16,7 @@ import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { failDuePart } from "../broker/moves/promote.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
-import { keyAbsent, type Part, put } from "../store/part.ts";
+import { keyAbsent, type Part } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
@@ -28,7 +28,7 @@ import { readTasks } from "../task/read/read-tasks.ts";
 import { joinRecords, readOr, readRecords, type TaskRecords } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { decodeReady } from "../task/records/decode.ts";
-import { entriesOf } from "../task/records/index-entries.ts";
+import { entriesOf, entryWrite } from "../task/records/index-entries.ts";
 import { NEVER_TAKEN, toScheduled } from "../task/records/next-state.ts";
 import { formatOf } from "../task/records/task-format.ts";
 import { type OrphanedTask, orphansIn, searchRanges } from "./orphaned-tasks.ts";
@@ -101,7 +101,7 @@ async function checkReadable(
   // The repair restores the task's index entries, except those that last across states (`stays`):
   // its unique key and its permits of limits. Another task may have those by now.
   const entries = entriesOf(task.spec, state).filter(({ stays }) => !stays);
-  const writes = entries.map(({ key, value }) => put(key, value()));
+  const writes = entries.map(entryWrite);
   const repair = { guards: [...taskAsRead(read), keyAbsent(due)], writes };
   return [{ id, state: "scheduled", repair }];
 }

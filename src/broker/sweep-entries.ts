@@ -14,7 +14,7 @@ import { pause, type Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
-import { del, keyUnchanged, type Part } from "../store/part.ts";
+import { del, keyUnchanged } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
@@ -27,6 +27,7 @@ import { readBelongings, withBelongings } from "../task/removal/belongings.ts";
 import { DELETIONS_MAX, hidingWrites, removeTree } from "../task/removal/remove-tree.ts";
 import { readStartSignals, startsAgain } from "../task/steps/unread-signals.ts";
 import { prepareRemovalOfChildren } from "./moves/earlier-holders.ts";
+import { type Removal, withFilledEntries } from "./moves/filled-entries.ts";
 import { sweepParts } from "./moves/sweep.ts";
 
 /**
@@ -83,7 +84,7 @@ interface Sweep {
 }
 
 async function commitChunk({ store, runtime, signal, swept }: Sweep, chunk: readonly Removal[]) {
-  const results = await store.commit(chunk.flatMap(({ parts }) => parts));
+  const results = await store.commit(await withFilledEntries(store, chunk));
   let firstPart = 0;
   for (const { entry, parts } of chunk) {
     if (results[firstPart]?.applied) swept.add(entry);
@@ -191,12 +192,6 @@ async function awaitsRestart(store: Store, id: string): Promise<boolean> {
   if (!task) return unreadable !== undefined;
   const hasSucceeded = task.state?.state === "succeeded";
   return hasSucceeded && !isBeingRemoved(task) && startsAgain(task.spec, signals);
-}
-
-/** The parts that remove an entry with its tasks. The first applies only if the entry exists. */
-interface Removal {
-  readonly entry: Entry;
-  readonly parts: readonly Part[];
 }
 
 function plainRemoval(entry: Entry): Removal {

@@ -114,3 +114,19 @@ export function guardHolds(
       return entry?.createRevision === guard.createRevision;
   }
 }
+
+/** The property in which {@link standInFor} stores the original. */
+const ORIGINAL: unique symbol = Symbol("original");
+
+/**
+ * A copy of `part` with other writes, for a store wrapper. The store's client remembers a part by
+ * its identity, such as one whose answer was lost, and takes the copy for the original.
+ */
+export function standInFor(part: Part, writes: readonly Write[]): Part {
+  return { ...part, writes, [ORIGINAL]: part } as Part;
+}
+
+/** The part that the caller has committed, if this one is from {@link standInFor}. */
+export function originalOf(part: Part): Part {
+  return (part as { readonly [ORIGINAL]?: Part })[ORIGINAL] ?? part;
+}

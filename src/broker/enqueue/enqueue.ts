@@ -27,7 +27,7 @@ import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
-import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
+import { expectedEntry, firstWrites } from "../../task/records/index-entries.ts";
 import { hasGivenId } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
@@ -92,9 +92,8 @@ export function enqueuePart(
   { staleClaim = 0, isAdmitted }: Conditions = {},
 ): Part {
   const key = taskKey(spec.id, "spec");
-  const entry = firstEntry(spec, encoded);
   const claim = claimAddition(spec, staleClaim);
-  const writes = [put(key, encoded), put(entry.key, entry.value())];
+  const writes = [put(key, encoded), ...firstWrites(spec, encoded)];
   // A step is part of accepted work, whose space is freed only after its workflow has ended.
   const guards = spec.parent || isAdmitted ? [keyAbsent(key)] : [keyAbsent(key), HAS_SPACE];
   const otherwise = [key];

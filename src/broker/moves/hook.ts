@@ -19,7 +19,7 @@ import { HOOK_ID_PREFIX, hookNameOf } from "../../task/keys/hook-names.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { SEQUENCE_LENGTH, sequenceFloor } from "../../task/keys/ready-keys.ts";
 import { generationOf } from "../../task/records/current.ts";
-import { firstEntry, type IndexedTask, isFullSpec } from "../../task/records/index-entries.ts";
+import { firstWrites, type IndexedTask, isFullSpec } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import type { HookRecord, SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
@@ -102,8 +102,7 @@ function failureForHook({ id, dropped }: SpecRecord, end: StateRecord): Omit<Hoo
 export function hookWrites(hook: SpecRecord, others: readonly Write[]): Write[] {
   const spec = withInputIfItFits(hook, others);
   const bytes = formatOf(spec).encode(spec);
-  const ready = firstEntry(spec, bytes);
-  const writes = [put(taskKey(spec.id, "spec"), bytes), put(ready.key, ready.value())];
+  const writes = [put(taskKey(spec.id, "spec"), bytes), ...firstWrites(spec, bytes)];
   const tags = tagWrites(spec);
   const room = PART_OPS_MAX - SPARE_WRITES - others.length - writes.length;
   const tagsFit = tags.length <= Math.max(room, ONE_TAG_WRITES);

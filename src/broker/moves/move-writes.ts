@@ -10,7 +10,7 @@ import { del, put, type Write } from "../../store/part.ts";
 import { findingWrites } from "../../task/indexes/lasting-findings.ts";
 import { markerDeletes } from "../../task/indexes/replaced-markers.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { entriesOf, type IndexedTask } from "../../task/records/index-entries.ts";
+import { entriesOf, entryWrite, type IndexedTask } from "../../task/records/index-entries.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
@@ -43,8 +43,8 @@ export function moveWrites(
   const writes: Write[] = [put(taskKey(task.id, "state"), encodeState(spec, to))];
   // An entry that `stays` is written only once. A ready entry is always written again, because a
   // worker that takes the task relies on it having the same revision as the state.
-  for (const { key, stays, value } of after) {
-    if (!(stays && hasKey(before, key))) writes.push(put(key, value()));
+  for (const entry of after) {
+    if (!(entry.stays && hasKey(before, entry.key))) writes.push(entryWrite(entry));
   }
   for (const { key } of before) if (!hasKey(after, key)) writes.push(del(key));
   // Some ends, such as a failed undo, leave a finding for the operator.

@@ -18,7 +18,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
-import { firstEntry } from "../../task/records/index-entries.ts";
+import { firstWrites } from "../../task/records/index-entries.ts";
 import type { Joined, NextStep } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { formatOf, WITH_STEPS } from "../../task/records/task-format.ts";
@@ -89,7 +89,7 @@ export function beginNext(
     const spec = { ...draft, ...(input !== undefined && { input }), createdAt: to.at };
     const bytes = formatOf(spec).encode(spec);
     if (bytes.byteLength > INPUT_BYTES_MAX) return undefined;
-    const [key, entry] = [taskKey(spec.id, "spec"), firstEntry(spec, bytes)];
+    const key = taskKey(spec.id, "spec");
     // The parent's history also needs a record of the step. A step's id is `{parent}/{name}`. The
     // record names the task type (`of`) only if that differs from the step's name, and has
     // `fence: 0` because no attempt of the parent writes it.
@@ -97,7 +97,7 @@ export function beginNext(
     const typeField = spec.name === name ? undefined : { of: spec.name };
     const stepRecord = { kind: "task", at: to.at, fence: 0, late: 0, ...asked, ...typeField };
     guards.push(keyAbsent(key));
-    writes.push(put(key, bytes), put(entry.key, entry.value()));
+    writes.push(put(key, bytes), ...firstWrites(spec, bytes));
     writes.push(put(stepKey(sleeper.id, name), WITH_STEPS.encode(stepRecord)));
   }
   return { guards, writes };

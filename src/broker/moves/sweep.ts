@@ -62,7 +62,10 @@ export function sweepParts(entry: Entry): Part[] {
     if (!ownRecord && isNewerRecord(value)) return [];
     // A workflow may also have keys which record that its removal has begun.
     const workflowDeletes = mayHaveSteps(key) ? intentDeletes(id) : [];
-    return [{ guards, writes: [del(key), ...workflowDeletes, ...taskDeletes(id, ownRecord)] }];
+    const entryDeletes = [del(key), ...listedDeletes(ownRecord)];
+    return [
+      { guards, writes: [...entryDeletes, ...workflowDeletes, ...taskDeletes(id, ownRecord)] },
+    ];
   }
   // Only this entry lists its tasks, so a damaged one is left for an operator.
   const record = readOr(entry, decodeExpire);
@@ -71,7 +74,11 @@ export function sweepParts(entry: Entry): Part[] {
     guards: [keyUnchanged(taskKey(listed, "state"), modRevision)],
     writes: taskDeletes(listed, record),
   }));
-  return [{ guards, writes: [del(key)] }, ...tasks];
+  return [{ guards, writes: [del(key), ...listedDeletes(record)] }, ...tasks];
+}
+
+function listedDeletes(record: ExpireRecord | undefined): Write[] {
+  return record?.listed === undefined ? [] : [del(record.listed)];
 }
 
 /**

@@ -16,13 +16,7 @@ import type { Revision, Store } from "../../store/store.ts";
 import { type DeadLetter, deadLetterIn } from "../../task/query/dead-letter.ts";
 import { type RootFilter, selectionOf } from "../../task/query/filter.ts";
 import type { Listed } from "../../task/query/listing.ts";
-import {
-  matchOf,
-  pagingOf,
-  type Query,
-  type QueryPage,
-  queryIndex,
-} from "../../task/query/query.ts";
+import { matchOf, pagingOf, type Query, queryIndex } from "../../task/query/query.ts";
 import type { AtOption } from "../../task/read/as-of.ts";
 import type { Page } from "../../task/read/page.ts";
 import { readTask } from "../../task/read/task-reader.ts";
@@ -113,7 +107,7 @@ function lettersFromIndex(query: Query, until = Number.POSITIVE_INFINITY) {
 }
 
 /** Reads a page through a tag's index. */
-function lettersByTag(query: Query): Promise<QueryPage<DeadLetter>> {
+function lettersByTag(query: Query): Promise<Page<DeadLetter>> {
   const letterOf = async (listed: Listed, store: Store) => {
     const task = await readTask(store, listed.id);
     if (task?.state?.state !== "failed" || task.state.at > query.untilMs) return undefined;
@@ -126,7 +120,7 @@ function lettersByTag(query: Query): Promise<QueryPage<DeadLetter>> {
 }
 
 /** Reads a page for a filter that needs the whole task. */
-function lettersByTask(query: Query): Promise<QueryPage<DeadLetter>> {
+function lettersByTask(query: Query): Promise<Page<DeadLetter>> {
   const letterOf = async (listed: Listed, store: Store) =>
     listed.entry &&
     (await matchOf({ store, fits: query.fits }, listed)) &&

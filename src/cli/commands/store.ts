@@ -8,6 +8,9 @@ import { type OrphanedTask, rescueOrphans } from "../../beat/orphaned-tasks.ts";
 import { findStrandedTasks } from "../../beat/stranded-tasks.ts";
 import type { Store } from "../../index.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
+import { NOTICE_MS } from "../../task/processes/index-fill.ts";
+import { indexingStore } from "../../task/processes/indexing-store.ts";
+import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-upgrade.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import { readMeta } from "../../task/records/meta.ts";
@@ -23,10 +26,12 @@ Examples:
 `;
 
 const UPGRADE_HELP = `
-Run it after you have upgraded etask in all processes; they can keep running. With layout 3,
-children, ticks and hooks keep their idempotency keys through a failover or restore. Older releases
-cannot open the store afterwards, and there is no way back. The command refuses while a known
-worker, Beat or node is older. It cannot check producers, or Beats that do not lead.
+Run it after you have upgraded etask in all processes; they can keep running. With layout 4, lists
+and bulk changes read an index instead of all tasks. The command waits ${NOTICE_MS / 1_000} s until all processes know
+of the layout, and then reads each task once. If it is interrupted, run it again.
+
+Older releases cannot open the store afterwards, and there is no way back. The command refuses while
+a known worker, Beat or node is older. It cannot check producers, or Beats that do not lead.
 
 Examples:
   $ etask store upgrade --dry-run
@@ -78,8 +83,16 @@ export function addStore(program: Command, cli: Cli): void {
 }
 
 async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<void> {
-  const { output } = cli;
-  const result = await upgradeLayout(store, options);
+  const { output, clock } = cli;
+  const onProgress = (tasks: number) =>
+    output.status(
+      tasks === 0
+        ? "Waiting until all processes know of the new layout."
+        : `Indexing: ${tasks.toLocaleString("en")} tasks so far.`,
+    );
+  const result = await upgradeLayout(store, { dryRun: options.dryRun, clock, onProgress }).finally(
+    () => output.status(""),
+  );
   if (output.json) output.record(result ?? { changed: false, older: [] });
   else for (const line of upgradeLines(result)) output.line(line);
   if (result && result.from < result.to) output.note(UNKNOWN_PROCESSES);
@@ -88,7 +101,8 @@ async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<v
 
 function upgradeLines(result: LayoutUpgrade | undefined): string[] {
   if (!result) return ["The store is empty. It gets its layout when the first app opens it."];
-  const { from, to, changed, older } = result;
+  const { from, to, changed, older, resumes } = result;
+  if (resumes) return [`${changed ? "Completed" : "Would complete"} the upgrade to layout ${to}.`];
   if (from === to) return [`The store already has layout ${to}.`];
   if (older.length === 0) {
     return [`${changed ? "Raised" : "Would raise"} the store's layout from ${from} to ${to}.`];
@@ -100,11 +114,14 @@ function upgradeLines(result: LayoutUpgrade | undefined): string[] {
   ];
 }
 
-async function repair(cli: Cli, store: Store, options: StoreOptions): Promise<void> {
+async function repair(cli: Cli, opened: Store, options: StoreOptions): Promise<void> {
   const { output, clock } = cli;
-  const meta = await store.get(META_KEY);
+  const meta = await opened.get(META_KEY);
   // Throws if the layout is newer than this release.
   if (meta) readMeta(meta);
+  const layout = new LayoutMonitor(opened, cli);
+  layout.update(meta);
+  const store = indexingStore(opened, layout);
   const { tasks, orphans, complete } = await findStrandedTasks(store, clock.now());
   for (const { id, state, repair: repairPart } of tasks) {
     const changed = !options.dryRun && (await store.commit([repairPart]))[0]?.applied === true;

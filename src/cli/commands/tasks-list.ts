@@ -37,9 +37,6 @@ const TEXT_LENGTH_MAX = 1_000;
 const ERROR_SHOWN_MAX = 80;
 const ENCRYPTED_TEXT =
   "Encrypted inputs and error messages were not searched. Add --app with an app that has the key.";
-const UNSORTED_TEXT =
-  "Too many tasks have ids without a creation timestamp, so the following ones are sorted by id, " +
-  "and may repeat those of earlier pages. To sort all by time, add --prefix.";
 
 /** `etask tasks list` and `failed`. */
 export const LIST_COMMANDS: Presentations = {
@@ -65,13 +62,12 @@ export const LIST_COMMANDS: Presentations = {
 };
 
 /**
- * Makes one request with `limit`, `cursor` and `at`. `looked` counts the tasks that it checked,
- * `unsorted` says that the search has started over in the order of ids, and `encrypted` that some
- * texts could not be searched.
+ * Makes one request with `limit`, `cursor` and `at`. `looked` counts the tasks that it checked, and
+ * `encrypted` says that some texts could not be searched.
  */
 type FetchPage<Item> = (
   page: OperationInput,
-) => Promise<Page<Item> & Partial<Pick<Found, "looked" | "unsorted" | "encrypted">>>;
+) => Promise<Page<Item> & Partial<Pick<Found, "looked" | "encrypted">>>;
 
 /** Returns the function that searches one page for the filters of `etask tasks list`. */
 function searchOf({ cli: { clock }, app, input }: CommandRun) {
@@ -101,17 +97,13 @@ async function printMatches<Item extends { readonly id: string }>(
   const addRows = output.growingTable();
   const printed = new Set<string>();
   let { limit: left, cursor } = pagingOf(input);
-  let [searched, isSorted, encrypted] = [0, true, false];
+  let [searched, encrypted] = [0, false];
   let revision: number | undefined;
   for (;;) {
     // With `--at`, later pages use the first page's revision, so that all show the same moment.
     const at = input.at === undefined ? undefined : (revision ?? input.at);
     const page = await fetchPage({ limit: left, cursor, at }).finally(() => output.status(""));
-    if (page.unsorted && isSorted) {
-      output.note(UNSORTED_TEXT, { unsorted: true });
-      [searched, isSorted] = [0, false];
-    }
-    // A search that has started over may return tasks again, so each id is printed only once.
+    // A task that has changed meanwhile may come again, so each id is printed only once.
     const items = page.items.filter(({ id }) => !printed.has(id) && printed.add(id));
     print(run, { items }, () => addRows(...tableOf(items, clock.now())));
     [left, cursor, revision] = [left - items.length, page.cursor, revision ?? page.revision];

@@ -21,7 +21,6 @@ import {
   cursorFrom,
   matchOf,
   type Query,
-  type QueryPage,
   selectionOf,
   type TaskOrder,
 } from "../../task/query/query.ts";
@@ -38,7 +37,8 @@ import { momentOf, type View, type ViewDeps } from "./view.ts";
 const LIMIT_DEFAULT = 50;
 const LIMIT_MAX = 200;
 
-type TabPage = Omit<QueryPage, "revision"> & Partial<Found>;
+/** With `partial`, a group of errors has more tasks than its pages reach. */
+type TabPage = Pick<Found, "items" | "cursor"> & Partial<Found> & { readonly partial?: true };
 
 interface PageRequest {
   readonly limit: number;
@@ -81,7 +81,6 @@ export const TASKS: View = {
       newer,
       // How many tasks were checked, and how far back.
       looked: !isPlainFirstPage || hasStoppedEarly ? page.looked : undefined,
-      unsorted: page.unsorted,
       encrypted: page.encrypted,
       ...momentOf(deps),
     };

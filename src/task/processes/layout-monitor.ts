@@ -24,6 +24,7 @@ import { mayHaveCodec } from "../codec/codec.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import {
   ensureLayout,
+  INDEX_LAYOUT,
   type LayoutNeed,
   readMeta,
   SchemaVersionError,
@@ -44,6 +45,8 @@ export class LayoutMonitor {
   revision: Revision = 0;
   /** False if no app with a codec had opened the store at the last check. */
   mayHaveCodec = false;
+  /** Whether the layout had the index of tasks at the last check, be it whole or not. */
+  writesIndex = false;
   readonly #store: Store;
   readonly #runtime: Runtime;
   /** The callbacks of `onNewer`. The key is watched while there are any. */
@@ -156,6 +159,7 @@ export class LayoutMonitor {
       const meta = readMeta(entry);
       noteLayout(this.#store, meta);
       this.mayHaveCodec = mayHaveCodec(meta);
+      this.writesIndex = meta.schema >= INDEX_LAYOUT;
     } catch (error) {
       if (error instanceof SchemaVersionError) this.#fail(error);
       else publish("etask:record:malformed", { key: META_KEY, reason: messageOf(error) });

@@ -25,6 +25,9 @@ import type { IfRevision } from "../changes/if-revision.ts";
 import { requireId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import type { TaskView } from "../read/view.ts";
+import { collectIds, isNarrowed } from "./indexed-ids.ts";
+import { openIndex } from "./lanes.ts";
+import type { CollectedIds } from "./listing.ts";
 import { AS_OF, type Pinned } from "./pin.ts";
 import { matchOf, type Query, queryTasks } from "./query.ts";
 
@@ -128,6 +131,7 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     ...given,
     fits: (task, view) => task.createRevision <= startRevision && given.fits(task, view),
   };
+  const collected = await candidatesOf({ ...work, cursor: undefined, limit });
   const ids: string[] = [];
   let done = 0;
   let skipped = 0;
@@ -135,7 +139,7 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
   do {
     signal?.throwIfAborted();
     const pageLimit = Math.min(PAGE_SIZE, limit - done);
-    const page = await queryTasks({ ...work, cursor, limit: pageLimit });
+    const page = await queryTasks({ ...work, cursor, limit: pageLimit, collected });
     const act = (task: TaskView, view: ItemView) =>
       dryRun ? work.can(task) : actOn(work, task, view);
     const listed = asOf === undefined ? page.items : await matchingAt(work, page.items, asOf);
@@ -152,6 +156,22 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     onProgress?.({ ids: finished, done, skipped, cursor });
   } while (cursor !== undefined && done < limit);
   return { done, skipped, ids, cursor };
+}
+
+/**
+ * Asks the index of tasks once for all pages. Otherwise each page finds its own tasks, which suits
+ * a prefix, because that may have far fewer tasks than the index would read.
+ */
+async function candidatesOf(query: Query): Promise<CollectedIds | undefined> {
+  const { order, tag, prefix, limit } = query;
+  if (order !== "id" || tag !== undefined || prefix !== "" || !isNarrowed(query)) return undefined;
+  try {
+    const index = await openIndex(query);
+    return index && (await collectIds(query, index, limit));
+  } catch (error) {
+    if (error instanceof HistoryLostError) return undefined;
+    throw error;
+  }
 }
 
 /**

@@ -23,6 +23,14 @@ export interface Listing extends Selection {
   readonly onSkipped?: (count: number) => void;
   /** The filter refuses child tasks, and the index may skip the ids below a large workflow. */
   readonly skipsChildren?: boolean;
+  /** For the order of ids: the candidates, if the caller has collected them for all pages. */
+  readonly collected?: CollectedIds | undefined;
+}
+
+/** The sorted ids of all tasks that may have matched at one revision. */
+export interface CollectedIds {
+  readonly ids: readonly string[];
+  readonly revision: Revision;
 }
 
 /** A task that may match, with whatever the index has read of it. */
@@ -34,6 +42,8 @@ export interface Listed {
   readonly entry?: Entry;
   /** A revision at which the task existed. One that was created later has only reused its id. */
   readonly existedAt?: Revision | undefined;
+  /** Its time in the index at `existedAt`. If the task had another one, the entry was stale. */
+  readonly listedMs?: number;
   readonly task?: StoredTask;
 }
 
@@ -61,8 +71,6 @@ export interface IndexSlice {
   readonly revision: Revision;
   /** How many keys were read for it. */
   readonly keys: number;
-  /** There may be tasks that the index cannot reach. */
-  readonly partial?: boolean;
 }
 
 /** What an index yields: at least one slice. The last one has no cursor. */
@@ -92,7 +100,7 @@ export function byTime(a: TimePosition, b: TimePosition): number {
  * `direction` 1 the oldest comes first, with -1 the newest.
  */
 export function inTimeOrder(
-  positions: readonly (TimePosition & Pick<Listed, "task">)[],
+  positions: readonly (TimePosition & Pick<Listed, "task" | "listedMs">)[],
   cursor: string | undefined,
   direction: 1 | -1,
 ): Listed[] {

@@ -13,25 +13,28 @@ import { nextTurn } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import { readInBatches } from "../../store/bounded-reads.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { HistoryLostError } from "../../store/store-errors.ts";
 import { LISTED_BYTES_MAX, roughBytes } from "../read/outline.ts";
 import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
-import { isBeingRemoved, readTask } from "../read/task-reader.ts";
+import { isBeingRemoved, readTask, type StoredTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
-import { byId } from "./by-id.ts";
+import { scanById } from "./by-id.ts";
+import { indexedById, isNarrowed, slicesAfter } from "./indexed-ids.ts";
 import { byTag, STATE_INDEXES, type StateOrder } from "./indexes.ts";
-import { latestFirst } from "./latest.ts";
+import { listedMs, openIndex } from "./lanes.ts";
 import type { Listed, Listing, Slices } from "./listing.ts";
+import { recentFirst } from "./recent.ts";
+import { unindexedById } from "./unindexed/by-state.ts";
+import { latestFirst } from "./unindexed/latest.ts";
+import { newestFailureFirst } from "./unindexed/newest-failures.ts";
 
 export { selectionOf } from "./filter.ts";
-export { cursorFrom } from "./latest.ts";
+export { cursorFrom } from "./unindexed/latest.ts";
 export type { Listed };
 
-const INDEXES: Readonly<Record<TaskOrder, (listing: Listing) => Slices>> = {
-  id: byId,
-  latest: latestFirst,
-  ...STATE_INDEXES,
-};
+/** compat(data): the orders that need the index of tasks, for a store of an older layout. */
+const UNINDEXED = { id: unindexedById, latest: latestFirst, failed: newestFailureFirst };
 
 /** Reading one task by itself costs about as much as this many keys in a range. */
 const KEYS_PER_READ = 20;
@@ -41,18 +44,13 @@ const CHECKED_MIN = 16;
 const READ_ON_MS = 2_000;
 
 /** The orders in which tasks can be listed. */
-export type TaskOrder = "id" | "latest" | StateOrder;
+export type TaskOrder = "id" | "latest" | "failed" | StateOrder;
 
 /** A request for one page of tasks. */
 export interface Query extends Listing {
   readonly order: TaskOrder;
   /** Until this monotonic time, a budget of reads that is used up is renewed. */
   readonly readsOnUntil?: number;
-}
-
-/** One page. With `partial`, tasks may be missing that the index cannot reach. */
-export interface QueryPage<Item = TaskView> extends Page<Item> {
-  readonly partial?: true;
 }
 
 /** The size and start of a page. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
@@ -64,7 +62,7 @@ export function pagingOf(options: {
 }
 
 /** Returns a page of matching tasks. A task that changes meanwhile is judged in its new state. */
-export function queryTasks(query: Query): Promise<QueryPage> {
+export function queryTasks(query: Query): Promise<Page<TaskView>> {
   return queryIndex(query, (listed, store) => matchOf({ store, fits: query.fits }, listed));
 }
 
@@ -72,7 +70,7 @@ export function queryTasks(query: Query): Promise<QueryPage> {
  * Like {@link queryTasks}, but reads on until the page is full, the list ends, or `READ_ON_MS` have
  * passed. It is for the orders `id` and `latest`, whose indexes have no budget of their own.
  */
-export function queryUntilFull(query: Query): Promise<QueryPage> {
+export function queryUntilFull(query: Query): Promise<Page<TaskView>> {
   return queryTasks({ ...query, readsOnUntil: query.clock.monotonic() + READ_ON_MS });
 }
 
@@ -82,14 +80,20 @@ export function queryUntilFull(query: Query): Promise<QueryPage> {
  */
 export async function matchOf(
   { store, fits }: Pick<Query, "store" | "fits">,
-  listed: Pick<Listed, "id" | "task" | "existedAt">,
+  listed: Pick<Listed, "id" | "task" | "existedAt" | "listedMs">,
 ): Promise<TaskView | undefined> {
   const task = listed.task ?? (await readTask(store, listed.id));
   if (!task || isBeingRemoved(task)) return undefined;
   const isIdReused = listed.existedAt !== undefined && task.createRevision > listed.existedAt;
-  if (isIdReused) return undefined;
+  if (isIdReused || isStale(listed, task)) return undefined;
   const view = viewOf(task);
   return fits(task, view) ? view : undefined;
+}
+
+/** Whether an index has listed a task for a state that it no longer had. */
+function isStale(listed: Pick<Listed, "existedAt" | "listedMs">, task: StoredTask): boolean {
+  const { existedAt = 0, listedMs: ms } = listed;
+  return ms !== undefined && task.stateRevision <= existedAt && listedMs(task) !== ms;
 }
 
 /**
@@ -97,10 +101,20 @@ export async function matchOf(
  * `latest` and `letters` (dead letters). The other orders keep their index, and the filter tests
  * the tag.
  */
-function slicesOf(query: Query): Slices {
-  const { order, tag } = query;
+async function* slicesOf(query: Query): Slices {
+  const { order, tag, collected } = query;
   const isGeneral = order === "id" || order === "latest" || order === "letters";
-  return tag !== undefined && isGeneral ? byTag(query) : INDEXES[order](query);
+  if (tag !== undefined && isGeneral) return yield* byTag(query);
+  if (order !== "id" && order !== "latest" && order !== "failed") {
+    return yield* STATE_INDEXES[order](query);
+  }
+  if (collected) return yield* slicesAfter(collected, query.cursor);
+  if (order === "id" && !isNarrowed(query)) return yield* scanById(query);
+  const listing: Listing =
+    order === "failed" ? { ...query, states: ["failed"], roots: true } : query;
+  const index = await openIndex(listing);
+  if (!index) return yield* UNINDEXED[order](query);
+  yield* order === "id" ? indexedById(listing, index) : recentFirst(listing, index);
 }
 
 /** Turns a listed task into an item of a page; `undefined` skips the task. */
@@ -111,7 +125,17 @@ export async function queryIndex<Item>(
   query: Query,
   pick: PickItem<Item>,
   cost: number = KEYS_PER_READ,
-): Promise<QueryPage<Item>> {
+): Promise<Page<Item>> {
+  try {
+    return await fillPage(query, pick, cost);
+  } catch (error) {
+    // The store may have compacted the revision at which the index was read.
+    if (error instanceof HistoryLostError) return fillPage(query, pick, cost);
+    throw error;
+  }
+}
+
+async function fillPage<Item>(query: Query, pick: PickItem<Item>, cost: number) {
   const page: PageSoFar<Item> = { items: [], limit: query.limit, bytes: 0, keysSpent: 0 };
   const { items } = page;
   let revision: Revision | undefined;
@@ -121,9 +145,7 @@ export async function queryIndex<Item>(
     const checked = await addItems(page, query, slice.listed, pick, cost);
     const isSliceDone = checked === slice.listed.length;
     const isListDone = isSliceDone && slice.cursor === undefined;
-    if (isListDone) {
-      return { items, cursor: undefined, revision, ...(slice.partial && { partial: true }) };
-    }
+    if (isListDone) return { items, cursor: undefined, revision };
     // The next page continues after the last checked task, or else after the whole slice.
     const lastChecked = slice.listed[checked - 1];
     if (!isSliceDone || isFull(page)) return { items, cursor: lastChecked?.cursor, revision };

@@ -2,24 +2,20 @@
  * Searches tasks for the dashboard and the command line. One call is one *step* of a search: it
  * does a bounded amount of work, and returns its matches with a cursor for the next step.
  *
- * Unlike a plain query, a search can look for a text, and counts the tasks that it has checked. It
- * also reaches every task: if the chosen order cannot (its last page is `partial`), the search
- * starts over in the order of ids.
+ * Unlike a plain query, a search can look for a text, and counts the tasks that it has checked.
  */
 import { ENCRYPTED } from "../../base/values/envelope.ts";
 import type { Store } from "../../store/store.ts";
 import type { Page } from "../read/page.ts";
 import type { TaskView } from "../read/view.ts";
 import { type Listed, positionIn } from "./listing.ts";
-import { matchOf, type Query, type QueryPage, queryIndex, queryTasks } from "./query.ts";
+import { matchOf, type Query, queryIndex, queryTasks } from "./query.ts";
 
 export { isOpenWorkflow } from "./in-progress.ts";
 
 /** Most tasks in which one step looks for a text. */
 const SCANNED_MAX = 5_000;
 const PAGE_SIZE = 500;
-/** Begins the cursors of a search that has started over. No id begins like this. */
-const BY_ID_CURSOR = "@id/";
 
 /** A query, optionally for a text. */
 export interface Search extends Query {
@@ -35,24 +31,15 @@ export interface Found extends Page<TaskView> {
   readonly looked: { readonly count: number; readonly backTo: string | undefined };
   /** Set if some of the tasks were encrypted, and this process could not search their data. */
   readonly encrypted?: true | undefined;
-  /** The search has started over by id, so it may find the tasks of its sorted pages again. */
-  readonly unsorted?: true;
 }
 
 /** The next matches. With a cursor there may be more, even if this step has found none. */
-export async function searchTasks(search: Search): Promise<Found> {
-  const step = search.text === undefined ? searchByFilter : searchByText;
-  if (!search.cursor?.startsWith(BY_ID_CURSOR)) {
-    const { partial, ...found } = await step(search);
-    return partial ? { ...found, cursor: BY_ID_CURSOR } : found;
-  }
-  const cursor = search.cursor.slice(BY_ID_CURSOR.length) || undefined;
-  const found = await step({ ...search, order: "id", cursor });
-  return { ...found, cursor: found.cursor && BY_ID_CURSOR + found.cursor, unsorted: true };
+export function searchTasks(search: Search): Promise<Found> {
+  return search.text === undefined ? searchByFilter(search) : searchByText(search);
 }
 
 /** A step without a text: one page of the query, and the number of tasks checked for it. */
-async function searchByFilter(query: Query): Promise<Found & QueryPage> {
+async function searchByFilter(query: Query): Promise<Found> {
   const createdAt = new Map<string, number>();
   let skipped = 0;
   const page = await queryTasks({
@@ -78,7 +65,7 @@ async function searchByFilter(query: Query): Promise<Found & QueryPage> {
 }
 
 /** A step with a text: scans matching tasks until the page is full or it has checked enough. */
-async function searchByText(search: Search): Promise<Found & QueryPage> {
+async function searchByText(search: Search): Promise<Found> {
   const containsText = textMatcher(search);
   const items: TaskView[] = [];
   let [cursor, count, backTo] = [search.cursor, 0, undefined as string | undefined];

@@ -61,10 +61,14 @@ export async function listRunning(
   };
 }
 
-/** The ids of all tasks that may be running, without a check of each; some may have ended. */
-export async function listInFlightIds(store: Store): Promise<readonly string[]> {
+/** The ids of the tasks that may be running, in all queues or in these. Some may have ended. */
+export async function listInFlightIds(
+  store: Store,
+  queues?: readonly string[],
+): Promise<readonly string[]> {
   const { entries } = await listAll(store, inFlightRange());
-  return entries.flatMap(tasksInList).map(({ id }) => id);
+  const tasks = entries.flatMap(tasksInList);
+  return tasks.filter(({ queue }) => queues?.includes(queue) ?? true).map(({ id }) => id);
 }
 
 function tasksInList(entry: Entry): InFlightTask[] {

@@ -28,7 +28,7 @@ import { groupsOf } from "../read/read-tasks.ts";
 import { descendantsAddingParents, type TaskBelow } from "../read/steps-of.ts";
 import { hasTaskEnded } from "../read/task-reader.ts";
 import { isUndoing } from "../records/current.ts";
-import { failedEntry } from "../records/index-entries.ts";
+import { byEntry, failedEntry } from "../records/index-entries.ts";
 import { tasksBetween } from "../steps/above.ts";
 import { readNoUndoMarker } from "../steps/no-undo-marker.ts";
 
@@ -134,11 +134,12 @@ export function mayBeRetried(below: TaskBelow): boolean {
 }
 
 /**
- * All keys of a child task: its records, its log, and its `failed/` entry if its undo has failed.
- * They fit into one part.
+ * All keys of a child task: its records, its log, its entry under `by/`, and its `failed/` entry if
+ * its undo has failed. They fit into one part.
  */
 export function keysOf({ task: { id, spec, state }, entries }: TaskBelow): string[] {
   const keys = entries.map(({ key }) => key);
+  if (state) keys.push(...byEntry(spec, state).map(({ key }) => key));
   if (state && isUndoing(state)) keys.push(failedEntry(spec, state).key);
   return state?.logged ? [...keys, ...logKeys(id)] : keys;
 }

@@ -39,7 +39,7 @@ import { notificationKey, noUndoKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
 import { isBeingRemoved, type StoredTask } from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
-import { failedEntry } from "../records/index-entries.ts";
+import { byEntry, failedEntry } from "../records/index-entries.ts";
 import { WITH_STEPS } from "../records/task-format.ts";
 import { treeStopWrite } from "../steps/over.ts";
 import {
@@ -89,15 +89,16 @@ export interface RemovedTree {
 /**
  * The writes that hide a task from users while it is being removed. They replace its progress
  * record with one that has only the note `removing`. Every reader of the task gets that record, and
- * every version of etask deletes it with the task. A failed task also leaves the list of failures.
+ * every version of etask deletes it with the task. The task also leaves the lists.
  */
 export function hidingWrites(task: StoredTask): Write[] {
   if (isBeingRemoved(task)) return [];
   const state = currentState(task.spec, task.state);
   const { attempt, at } = state;
   const note = { percent: 0, silent: 1, attempt, at, removing: task.stateRevision } as const;
-  const progress = progressWrite(task.id, note);
-  return state.state === "failed" ? [progress, del(failedEntry(task.spec, state).key)] : [progress];
+  const entries = byEntry(task.spec, state);
+  if (state.state === "failed") entries.push(failedEntry(task.spec, state));
+  return [progressWrite(task.id, note), ...entries.map(({ key }) => del(key))];
 }
 
 /**

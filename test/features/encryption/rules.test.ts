@@ -133,7 +133,7 @@ test("plain, then encrypted, then rotated: a step keeps its id, and a retry its 
     await expect(world.drive(handle.result())).rejects.toThrow("no truck for 1");
     expect((await handle.log()).lines).toHaveLength((await handle.state()).generation);
     await stop();
-    await upgradeLayout(world.store);
+    await world.drive(upgradeLayout(world.store, world));
   }
   expect(charge).toHaveBeenCalledTimes(1);
   expect(await stored(world, "task/o#spec")).not.toContain('"4242"');

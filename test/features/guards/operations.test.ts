@@ -203,7 +203,7 @@ test("of two first apps, the one without a codec learns that the other has one",
 test("an upgrade does not open a store again that a copy has just closed", async () => {
   await using world = createWorld();
   await useSecondLayout(world.store);
-  const held = await world.hold(writing(META_KEY), () => upgradeLayout(world.store));
+  const held = await world.hold(writing(META_KEY), () => upgradeLayout(world.store, world));
   await markAsMoved(world.store, "postgres://new");
   await expect(held.release()).rejects.toMatchObject({ code: "STORE_BUSY" });
   await expect(world.app()).rejects.toThrow("has moved to postgres://new");

@@ -239,7 +239,7 @@ test("layout 2 has no seeds; after the upgrade, old tasks keep their keys", asyn
   await order.delay(undefined);
   await world.clock.advance("1s");
   expect(records(world).join()).not.toMatch(/seed|salt|parentInputs/);
-  await upgradeLayout(world.store);
+  await world.drive(upgradeLayout(world.store, world));
   mark();
   await world.until(() => calls.size > 0);
   await back();

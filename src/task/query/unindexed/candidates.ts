@@ -1,21 +1,26 @@
 /**
  * Applies a list's filter to tasks of which only the keys have been read so far (*candidates*).
  *
- * `by-id.ts` and `latest.ts` first read keys without values, which is cheap, and pass the tasks
+ * `by-state.ts` and `latest.ts` first read keys without values, which is cheap, and pass the tasks
  * that they find to a {@link CandidateReader}. It reads their records in batches that start small
  * and grow, so that it downloads little more than the page needs. If tasks are large and the filter
  * names states, it reads each task's state first, and skips the rest of a task in another state.
  */
-import { readBounded } from "../../store/bounded-reads.ts";
-import { type KeyRange, sizeOf, withoutValue } from "../../store/range.ts";
-import type { Store } from "../../store/store.ts";
-import { taskRange } from "../keys/keyspace.ts";
-import { readTaskStates } from "../read/read-states.ts";
-import { BYTES_PER_KEY, readTasks, type TaskEntries, type TasksRead } from "../read/read-tasks.ts";
-import { joinTask, readOr } from "../read/task-reader.ts";
-import { viewOf } from "../read/view.ts";
-import { decodeState } from "../records/decode.ts";
-import { type Listed, type Listing, unlessLarge } from "./listing.ts";
+import { readBounded } from "../../../store/bounded-reads.ts";
+import { type KeyRange, sizeOf, withoutValue } from "../../../store/range.ts";
+import type { Store } from "../../../store/store.ts";
+import { taskRange } from "../../keys/keyspace.ts";
+import { readTaskStates } from "../../read/read-states.ts";
+import {
+  BYTES_PER_KEY,
+  readTasks,
+  type TaskEntries,
+  type TasksRead,
+} from "../../read/read-tasks.ts";
+import { joinTask, readOr } from "../../read/task-reader.ts";
+import { viewOf } from "../../read/view.ts";
+import { decodeState } from "../../records/decode.ts";
+import { type Listed, type Listing, unlessLarge } from "../listing.ts";
 
 /** Tasks per batch: at first, at most while tasks are large, and at most otherwise. */
 const BATCH_SIZE = { first: 8, large: 32, most: 256 };

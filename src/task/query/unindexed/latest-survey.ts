@@ -4,25 +4,20 @@
  * Keys are read in order. A *series* is the ids that have one prefix and then a time, such as
  * `mail/{ULID}`. If a read ends within one, its rest is noted and skipped, up to the present. So of
  * a million generated ids only some hundreds are read, but every id without a time is.
- *
- * The number of keys is bounded. If there are too many ids without a time, or too many series, the
- * store's history is replayed instead. That finds the tasks created in the last minutes, whatever
- * their ids, but nothing older, so the page is marked as `partial`.
  */
-import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { PageReader } from "../../store/page-reader.ts";
-import { type KeyRange, overlap } from "../../store/range.ts";
-import type { Revision } from "../../store/store.ts";
-import { TASK_KEYS_MAX, taskKey, taskRange, tasksRange } from "../keys/keyspace.ts";
-import { KEYS_READ_MAX, readTaskKeys, type TasksRead } from "../read/read-tasks.ts";
-import { joinTask, readOr, type StoredTask } from "../read/task-reader.ts";
-import { viewOf } from "../read/view.ts";
-import { decodeSpec } from "../records/decode.ts";
-import { runningOrPendingIds } from "./by-id.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
+import { nextTurn } from "../../../base/time/clock.ts";
+import { PageReader } from "../../../store/page-reader.ts";
+import { type KeyRange, overlap } from "../../../store/range.ts";
+import type { Revision } from "../../../store/store.ts";
+import { TASK_KEYS_MAX, taskKey, taskRange, tasksRange } from "../../keys/keyspace.ts";
+import { readTaskKeys, type TasksRead } from "../../read/read-tasks.ts";
+import { readOr } from "../../read/task-reader.ts";
+import { decodeSpec } from "../../records/decode.ts";
+import type { Listing, TimePosition } from "../listing.ts";
+import { runningOrPendingIds } from "./by-state.ts";
 import { candidatesOf, type ListCandidate } from "./candidates.ts";
 import { confirmedTimeIn, type IdTime, unconfirmedTimeIn } from "./id-time.ts";
-import { byTime, type Listing, type TimePosition } from "./listing.ts";
-import { replayCreated } from "./replay-created.ts";
 import { restAfterChildren } from "./skip-children.ts";
 
 /** The size of the first read, and of each read after a skip: enough to notice a series. */
@@ -52,7 +47,6 @@ export interface KeySurvey {
   /** For each series that it has skipped: the time in the last id read, and the skipped keys. */
   readonly skippedSeries: { readonly time: IdTime; readonly range: KeyRange }[];
   readonly revision: Revision;
-  readonly partial?: boolean;
 }
 
 /** Orders by revision, then by id. */
@@ -78,10 +72,11 @@ export async function surveyKeys(listing: LatestListing): Promise<KeySurvey> {
   let revision: Revision | undefined;
   let range = listing.range;
   let limit: number | undefined = PROBE_KEYS;
-  for (let keys = 0; keys < KEYS_READ_MAX;) {
+  for (;;) {
     const read = await readTaskKeys(reader, range, limit);
     revision ??= read.revision;
-    keys += read.keys;
+    // An embedded store answers without a turn of the event loop, which other work needs.
+    if (limit === undefined) await nextTurn(listing.clock);
     candidates.push(...candidatesOf(read));
     if (!read.rest) return { candidates, skippedSeries, revision };
     const afterChildren = await restAfterChildren(listing, read);
@@ -96,7 +91,6 @@ export async function surveyKeys(listing: LatestListing): Promise<KeySurvey> {
     range = { start: keyOfNow, end: range.end };
     limit = PROBE_KEYS;
   }
-  return surveyHistory(listing);
 }
 
 /** The time in the last id of a read, if the task's spec confirms that time. */
@@ -105,27 +99,4 @@ async function timeInLastId({ store }: Listing, read: TasksRead): Promise<IdTime
   const entry = unconfirmedTimeIn(id) && (await store.get(taskKey(id, "spec")));
   const spec = entry && readOr(entry, decodeSpec);
   return spec && confirmedTimeIn(id, spec.createdAt);
-}
-
-/** Finds recently created tasks, whatever their ids, as far back as the store's history goes. */
-async function surveyHistory(listing: LatestListing): Promise<KeySurvey> {
-  const { store, clock, range } = listing;
-  let candidates: ListCandidate[] = [];
-  let revision = 0;
-  for await (const created of replayCreated(store, clock, range)) {
-    revision = created.revision;
-    candidates = created.groups.filter(({ entries }) => {
-      const task = joinTask(entries, revision);
-      return task && listing.fits(task, viewOf(task)) && isAfterCursor(listing, task);
-    });
-    if (candidates.length > listing.limit) break;
-  }
-  return { candidates, skippedSeries: [], revision, partial: true };
-}
-
-function isAfterCursor({ afterTime, afterRevision }: LatestListing, task: StoredTask): boolean {
-  const { id, createdAt } = task.spec;
-  const time = confirmedTimeIn(id, createdAt);
-  if (time || !afterRevision) return byTime({ ms: time?.ms ?? createdAt, id }, afterTime) < 0;
-  return byRevision({ revision: task.createRevision, id }, afterRevision) < 0;
 }

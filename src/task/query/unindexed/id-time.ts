@@ -3,7 +3,7 @@
  * without an index by time. Two formats contain a time: a generated id has a ULID, and the id of a
  * schedule's task has an instant, as in `report@2030-01-01T00:00:00.000Z`.
  */
-import { sequenceFloor, sequenceTime } from "../keys/ready-keys.ts";
+import { sequenceFloor, sequenceTime } from "../../keys/ready-keys.ts";
 
 /** An id that contains its time of creation. */
 export interface IdTime {

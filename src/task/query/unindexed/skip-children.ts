@@ -2,13 +2,13 @@
  * Lets a list of top-level tasks skip the children of a large workflow. Their ids begin with the
  * workflow's id, so their keys are adjacent.
  */
-import { type KeyRange, overlap } from "../../store/range.ts";
-import { taskKey, tasksRange } from "../keys/keyspace.ts";
-import type { TasksRead } from "../read/read-tasks.ts";
-import { readOr } from "../read/task-reader.ts";
-import { decodeSpec } from "../records/decode.ts";
-import { tasksAbove } from "../steps/above.ts";
-import type { Listing } from "./listing.ts";
+import { type KeyRange, overlap } from "../../../store/range.ts";
+import { taskKey, tasksRange } from "../../keys/keyspace.ts";
+import type { TasksRead } from "../../read/read-tasks.ts";
+import { readOr } from "../../read/task-reader.ts";
+import { decodeSpec } from "../../records/decode.ts";
+import { tasksAbove } from "../../steps/above.ts";
+import type { Listing } from "../listing.ts";
 
 /** A workflow with fewer children is read like any other tasks. */
 const CHILDREN_MIN = 50;

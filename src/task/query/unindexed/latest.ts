@@ -1,6 +1,6 @@
 /**
- * Lists tasks newest first, for `app.tasks.list({ latest: true })`. There is no index by time, and
- * a store can only be read in ascending order of keys, that is, by id. So this file chooses tasks
+ * Lists tasks by creation, the newest first, for `latest` in a store without the index of tasks.
+ * A store can only be read in ascending order of keys, that is, by id. So this file chooses tasks
  * by their keys alone, and reads the records of little more than a page.
  *
  * Most ids contain their time of creation: generated ids end in a ULID, and those of a schedule's
@@ -19,12 +19,20 @@
  * task is read. So a surveyed id of that form goes into both lists, and the wrong one skips it.
  */
 
-import { INSTANT_MS_MAX } from "../../base/time/date.ts";
-import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
-import { type KeyRange, overlap } from "../../store/range.ts";
-import { taskKey, tasksRange } from "../keys/keyspace.ts";
-import { KEYS_READ_MAX, readTaskKeys, type TasksRead } from "../read/read-tasks.ts";
-import type { TaskView } from "../read/view.ts";
+import { INSTANT_MS_MAX } from "../../../base/time/date.ts";
+import { RANGE_LIMIT_MAX } from "../../../store/limits.ts";
+import { type KeyRange, overlap } from "../../../store/range.ts";
+import { taskKey, tasksRange } from "../../keys/keyspace.ts";
+import { KEYS_READ_MAX, readTaskKeys, type TasksRead } from "../../read/read-tasks.ts";
+import type { TaskView } from "../../read/view.ts";
+import {
+  byTime,
+  type Listed,
+  type Listing,
+  positionIn,
+  type Slices,
+  type TimePosition,
+} from "../listing.ts";
 import {
   CandidateReader,
   type CheckedTask,
@@ -40,14 +48,6 @@ import {
   surveyByState,
   surveyKeys,
 } from "./latest-survey.ts";
-import {
-  byTime,
-  type Listed,
-  type Listing,
-  positionIn,
-  type Slices,
-  type TimePosition,
-} from "./listing.ts";
 import { restAfterChildren } from "./skip-children.ts";
 
 const PERIOD_MS_FIRST = 1_000;
@@ -79,7 +79,7 @@ export async function* latestFirst(request: Listing): Slices {
   const afterRevision = parsed && { revision: parsed.ms, id: parsed.id };
   const listing = { ...request, range, now, afterTime, afterRevision };
   const survey = (await surveyByState(listing)) ?? (await surveyKeys(listing));
-  const { revision, partial = false } = survey;
+  const { revision } = survey;
   // A match is held back until the next one, so that the last page has no cursor.
   let lastMatch: Listed[] = [];
   let keys = 0;
@@ -93,7 +93,7 @@ export async function* latestFirst(request: Listing): Slices {
     yield { listed: lastMatch, cursor, revision, keys };
     [lastMatch, keys] = [[], 0];
   }
-  yield { listed: lastMatch, cursor: undefined, revision, keys, partial };
+  yield { listed: lastMatch, cursor: undefined, revision, keys };
 }
 
 /**

@@ -1,0 +1,86 @@
+/**
+ * Gives the tasks of an upgraded store their entries in the index of tasks, while workers run.
+ *
+ * Until that is done, `meta` has `unindexed`, the key from which the work continues, and lists scan
+ * the tasks. Each entry is written only if its task is unchanged. A task that has changed has got
+ * its entries from the process that changed it.
+ */
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { tiedTo } from "../../store/epochs.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { keyUnchanged, put } from "../../store/part.ts";
+import type { KeyRange } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { taskAsRead } from "../changes/change.ts";
+import { META_KEY, tasksRange } from "../keys/keyspace.ts";
+import { readTasks } from "../read/read-tasks.ts";
+import { isBeingRemoved, joinTask, readTask, type StoredTask } from "../read/task-reader.ts";
+import { currentState } from "../records/current.ts";
+import { byEntry, laneOfTask } from "../records/index-entries.ts";
+import { encodeLayout, readMeta } from "../records/meta.ts";
+import { lanePart } from "./indexing-store.ts";
+import { LAYOUT_VALID_MS } from "./layout-monitor.ts";
+
+/** The value of `unindexed` at first. */
+export const ALL_UNINDEXED: string = tasksRange("").start;
+
+/** Until processes know of the new layout, and the commits that they had begun are stored. */
+export const NOTICE_MS: number = LAYOUT_VALID_MS + 2_000;
+
+/** Pages of tasks between two notes of the progress. Each note wakes all that watch `meta`. */
+const PAGES_PER_NOTE = 20;
+const WRITES_AT_ONCE = 96;
+
+/** What {@link fillIndex} needs. `onProgress` gets the number of tasks read so far. */
+export interface FillDeps {
+  readonly clock: Clock;
+  readonly onProgress?: ((tasks: number) => void) | undefined;
+}
+
+/** Completes the index. Any number of processes may call it, also after an interruption. */
+export async function fillIndex(store: Store, { clock, onProgress }: FillDeps): Promise<void> {
+  for (let tasks = 0; ;) {
+    // If the store loses writes, the note is refused, and the work since the last one is repeated.
+    const epoch = store.epochs?.current;
+    const entry = (await store.get(META_KEY)) as Entry;
+    const meta = readMeta(entry);
+    if (meta.unindexed === undefined) return;
+    onProgress?.(tasks);
+    if (meta.unindexed === ALL_UNINDEXED) await clock.sleep(NOTICE_MS);
+    const filled = await fillFrom(store, meta.unindexed);
+    tasks += filled.tasks;
+    const writes = [put(META_KEY, encodeLayout(meta.schema, { ...meta, unindexed: filled.next }))];
+    const guards = [keyUnchanged(META_KEY, entry.modRevision)];
+    await store.commit([tiedTo(epoch, { guards, writes })]);
+  }
+}
+
+/** Indexes some pages of tasks. Returns their number, and the key at which the others begin. */
+async function fillFrom(store: Store, start: string) {
+  const reader = new PageReader(store);
+  const lanes = new Set<string>();
+  let range: KeyRange | undefined = { start, end: tasksRange("").end };
+  let tasks = 0;
+  for (let pages = 0; range && pages < PAGES_PER_NOTE; pages += 1) {
+    const { groups, revision, rest } = await readTasks(reader, range);
+    const read = groups.map(({ entries }) => joinTask(entries, revision));
+    await mapConcurrent(read, (task) => indexTask(store, task, lanes), WRITES_AT_ONCE);
+    tasks += groups.length;
+    range = rest;
+  }
+  await mapConcurrent([...lanes], (lane) => store.commit([lanePart(lane)]));
+  return { tasks, next: range?.start };
+}
+
+/** Writes a task's entry, if its state has one, and adds its lane to `lanes`. */
+async function indexTask(store: Store, read: StoredTask | undefined, lanes: Set<string>) {
+  for (let task = read; task && !isBeingRemoved(task); task = await readTask(store, task.id)) {
+    const state = currentState(task.spec, task.state);
+    if (state.state !== "running") lanes.add(laneOfTask(task.spec, state));
+    const writes = byEntry(task.spec, state).map(({ key, value }) => put(key, value()));
+    if (writes.length === 0) return;
+    const [result] = await store.commit([{ guards: taskAsRead(task), writes }]);
+    if (result?.applied) return;
+  }
+}

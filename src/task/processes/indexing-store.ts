@@ -1,0 +1,197 @@
+/**
+ * Keeps the index of tasks (`keys/lane-keys.ts`) in step with the store's layout. The code that
+ * builds parts always includes the index's entries, and this wrapper does the rest:
+ *
+ * - The first commit of a process for a lane also puts the lane into the directory, and so does the
+ *   first after the store has lost writes. Other commits for that lane wait for its answer.
+ * - In a layout without the index, it leaves the entries out, because the processes of older
+ *   releases would never delete them. For that it relies on a check of the layout for at most
+ *   `LAYOUT_VALID_MS`, which an upgrade waits out before it fills the index.
+ * - If the layout was raised during a slow commit, or the entries do not fit into a part that is
+ *   otherwise full, it writes them in a second commit.
+ */
+import type { Epoch } from "../../store/epochs.ts";
+import type { Deposit, StoreInbox } from "../../store/inbox.ts";
+import {
+  COMMIT_PARTS_MAX,
+  PART_OPS_MAX,
+  partBytes,
+  TOGETHER_BYTES_MAX,
+} from "../../store/limits.ts";
+import { keyUnchanged, type Part, put, standInFor, type Write } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import type { PartResult, Store } from "../../store/store.ts";
+import { META_KEY } from "../keys/keyspace.ts";
+import { isByKey, laneKey } from "../keys/lane-keys.ts";
+import { lanesOf } from "../records/index-entries.ts";
+import type { LayoutMonitor } from "./layout-monitor.ts";
+
+const EMPTY = new Uint8Array();
+
+/** Wraps the store of a process that writes tasks. */
+export function indexingStore(store: Store, layout: LayoutMonitor): Store {
+  return new IndexingStore(store, layout);
+}
+
+class IndexingStore extends PassingStore {
+  readonly #layout: LayoutMonitor;
+  /** The lanes that are in the directory (`true`), or the commit that puts them there. */
+  #lanesOfEpoch = new Map<string, true | Promise<unknown>>();
+  #epoch: Epoch | undefined;
+  #checkingLayout: Promise<void> | undefined;
+
+  constructor(below: Store, layout: LayoutMonitor) {
+    super(below);
+    this.#layout = layout;
+  }
+
+  override get inbox(): StoreInbox | undefined {
+    const { inbox } = this.below;
+    if (!inbox) return undefined;
+    return {
+      requests: inbox.requests,
+      read: (tx, keys) => inbox.read(tx, keys),
+      pending: (key, tx) => inbox.pending(key, tx),
+      put: (tx, deposits) => inbox.put(tx, deposits.map(this.#fitDeposit)),
+    };
+  }
+
+  override commit(parts: readonly Part[]): Promise<PartResult[]> {
+    const { writesIndex, isStale, error } = this.#layout;
+    if (writesIndex) return this.#commitWithLanes(parts);
+    if (!isStale || error || !parts.some(reliesOnLayout)) return this.#send(parts, []);
+    return this.#checkLayout().then(() => this.commit(parts));
+  }
+
+  #checkLayout(): Promise<void> {
+    this.#checkingLayout ??= this.#layout.refresh().finally(() => {
+      this.#checkingLayout = undefined;
+    });
+    return this.#checkingLayout;
+  }
+
+  get #lanes(): Map<string, true | Promise<unknown>> {
+    const epoch = this.epochs?.current;
+    if (epoch !== this.#epoch) [this.#epoch, this.#lanesOfEpoch] = [epoch, new Map()];
+    return this.#lanesOfEpoch;
+  }
+
+  /** The lanes of these parts that may be missing from the directory. */
+  #unknownLanes(parts: readonly Part[]): string[] {
+    const lanes = this.#lanes;
+    const unknown: string[] = [];
+    for (const { writes } of parts) {
+      for (const write of writes) {
+        for (const lane of lanesOf(write)) {
+          if (lanes.get(lane) !== true && !unknown.includes(lane)) unknown.push(lane);
+        }
+      }
+    }
+    return unknown;
+  }
+
+  #commitWithLanes(parts: readonly Part[]): Promise<PartResult[]> {
+    const unknown = this.#unknownLanes(parts);
+    if (unknown.length === 0) return this.#send(parts, unknown);
+    const lanes = this.#lanes;
+    const underWay = unknown.flatMap((lane) => lanes.get(lane) ?? []);
+    if (underWay.length > 0) return Promise.all(underWay).then(() => this.commit(parts));
+    const bytes = parts.reduce((sum, part) => sum + partBytes(part), 0);
+    const hasRoom = parts.length + unknown.length <= COMMIT_PARTS_MAX && bytes < TOGETHER_BYTES_MAX;
+    const sent = hasRoom
+      ? this.#send(parts, unknown)
+      : this.#putLanes(unknown).then(() => this.#send(parts, []));
+    const noted = sent.then(
+      () => unknown.map((lane) => lanes.set(lane, true)),
+      () => unknown.map((lane) => lanes.delete(lane)),
+    );
+    for (const lane of unknown) lanes.set(lane, noted);
+    return sent;
+  }
+
+  #putLanes(lanes: readonly string[]): Promise<unknown> {
+    return Promise.all(lanes.map((lane) => this.below.commit([lanePart(lane)])));
+  }
+
+  async #send(parts: readonly Part[], lanes: readonly string[]): Promise<PartResult[]> {
+    const { writesIndex } = this.#layout;
+    const epoch = this.epochs?.current;
+    const isWhole = (part: Part) =>
+      (part.isMerged || part.writes.length <= PART_OPS_MAX) &&
+      (writesIndex || !part.writes.some(isEntryPut));
+    const fit = (part: Part) => (isWhole(part) ? part : withoutEntries(part));
+    const sent = parts.every(isWhole) ? parts : parts.map(fit);
+    const results =
+      lanes.length === 0
+        ? await this.below.commit(sent)
+        : (await this.below.commit([...sent, ...lanes.map(lanePart)])).slice(0, sent.length);
+    const isSettled = writesIndex
+      ? sent === parts && epoch === this.epochs?.current
+      : !this.#layout.writesIndex && !this.#layout.isStale;
+    // The parts are stored, so the caller must not get an error for what follows.
+    if (!isSettled) await this.#catchUp(parts, sent, results).catch(() => {});
+    return results;
+  }
+
+  /** Writes what the index still lacks of these parts. */
+  async #catchUp(parts: readonly Part[], sent: readonly Part[], results: readonly PartResult[]) {
+    const { writesIndex, isStale } = this.#layout;
+    if (!writesIndex && isStale && parts.some(reliesOnLayout)) await this.#checkLayout();
+    if (!this.#layout.writesIndex) return;
+    await this.#putLanes(this.#unknownLanes(parts));
+    const late = parts.flatMap((part, index) => {
+      const { applied, revision } = results[index] as PartResult;
+      if (!applied || sent[index] === part) return [];
+      // A task that has changed again has other entries.
+      const guards = part.witness === undefined ? [] : [keyUnchanged(part.witness, revision)];
+      return part.writes
+        .filter(({ key }) => isByKey(key))
+        .map((write) => ({ guards: write.op === "put" ? guards : [], writes: [write] }));
+    });
+    await Promise.all(late.map((part) => this.below.commit([part])));
+  }
+
+  /** A user's transaction may be rolled back, so only a read shows that a deposit's lane exists. */
+  readonly #fitDeposit = (deposit: Deposit): Deposit => {
+    const { others } = deposit;
+    if (!this.#layout.writesIndex) {
+      return { ...deposit, others: others.filter(({ key }) => !isByKey(key)) };
+    }
+    const unknown = others.flatMap(lanesOf).filter((lane) => this.#lanes.get(lane) !== true);
+    for (const lane of unknown) this.#lookUp(lane);
+    const lanes = unknown.map((lane) => ({ key: laneKey(lane), value: EMPTY }));
+    return { ...deposit, others: [...others, ...lanes] };
+  };
+
+  #lookUp(lane: string): void {
+    const lanes = this.#lanes;
+    if (lanes.has(lane)) return;
+    const reading = this.below.get(laneKey(lane)).catch(() => undefined);
+    lanes.set(
+      lane,
+      reading.then((entry) => (entry ? lanes.set(lane, true) : lanes.delete(lane))),
+    );
+  }
+}
+
+/** The part that puts a lane into the directory. */
+export function lanePart(lane: string): Part {
+  return { guards: [], writes: [put(laneKey(lane), EMPTY)] };
+}
+
+/** Whether a part has entries of the index, and does not check the layout itself. */
+function reliesOnLayout({ guards, writes }: Part): boolean {
+  const hasEntries = writes.some((write) => lanesOf(write).length > 0);
+  return hasEntries && !guards.some(({ key }) => key === META_KEY);
+}
+
+function isEntryPut({ op, key }: Write): boolean {
+  return op === "put" && isByKey(key);
+}
+
+/** Deletions stay if they fit: a process that knows of an upgrade may have written the entry. */
+function withoutEntries(part: Part): Part {
+  const writes = part.writes.filter((write) => !isEntryPut(write));
+  const fits = part.isMerged || writes.length <= PART_OPS_MAX;
+  return standInFor(part, fits ? writes : writes.filter(({ key }) => !isByKey(key)));
+}

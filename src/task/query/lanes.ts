@@ -1,0 +1,100 @@
+/**
+ * Opens the index of tasks (`keys/lane-keys.ts`) for one list, and reads its entries. All reads are
+ * at one revision, so a task that changes its state meanwhile is in exactly one place.
+ */
+import { unlessThrows } from "../../base/unless-throws.ts";
+import { listAll } from "../../coordination/follower.ts";
+import { PastStore } from "../../store/past-store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { META_KEY } from "../keys/keyspace.ts";
+import { LANES_RANGE, type Lane, parseByKey, parseLaneKey } from "../keys/lane-keys.ts";
+import { SEQUENCE_LENGTH, sequenceTime } from "../keys/ready-keys.ts";
+import { currentRevision } from "../read/current-revision.ts";
+import { readOr, type StoredTask } from "../read/task-reader.ts";
+import { currentState } from "../records/current.ts";
+import { decodeReady } from "../records/decode.ts";
+import { decodeSharedEnds } from "../records/entry-records.ts";
+import { hasWholeIndex } from "../records/meta.ts";
+import { positionOf } from "../records/position.ts";
+import type { Selection } from "./filter.ts";
+import type { Listing, TimePosition } from "./listing.ts";
+
+/** The places in which the tasks of a list can be. */
+export interface OpenIndex {
+  /** Reads at `revision`. */
+  readonly store: Store;
+  readonly revision: Revision;
+  /** The prefixes of the lanes of scheduled and ended tasks. */
+  readonly lanes: readonly string[];
+  /** The queues that may have pending tasks of the list. */
+  readonly pendingIn: readonly string[];
+  readonly hasRunning: boolean;
+}
+
+/** Finds the places of the tasks that may match; `undefined` if the store lacks the index. */
+export async function openIndex(listing: Listing): Promise<OpenIndex | undefined> {
+  const revision = await currentRevision(listing.store);
+  const store = new PastStore(listing.store, async () => revision);
+  if (!hasWholeIndex(await store.get(META_KEY))) return undefined;
+  const directory = await listAll(store, LANES_RANGE);
+  const wanted = directory.entries
+    .flatMap(({ key }) => parseLaneKey(key) ?? [])
+    .filter((lane) => mayMatch(listing, lane));
+  const { pending = [], listed = [] } = Object.groupBy(wanted, ({ state }) =>
+    state === "pending" ? "pending" : "listed",
+  );
+  return {
+    store,
+    revision,
+    lanes: [...new Set(listed.map(({ prefix }) => prefix))],
+    pendingIn: [...new Set(pending.map(({ queue }) => queue))],
+    hasRunning: listing.states?.includes("running") ?? true,
+  };
+}
+
+function mayMatch({ states, queues, names, roots }: Selection, lane: Lane): boolean {
+  return (
+    (states?.includes(lane.state) ?? true) &&
+    (queues?.includes(lane.queue) ?? true) &&
+    (names?.includes(lane.name) ?? true) &&
+    !(roots && lane.hasChildren)
+  );
+}
+
+/** The tasks of an entry under `by/` that may match. */
+export function tasksInLane({ prefix, names, sinceMs }: Selection, entry: Entry): TimePosition[] {
+  const key = parseByKey(entry.key);
+  const isWanted = ({ id, ms }: TimePosition) => ms >= sinceMs && id.startsWith(prefix);
+  if (!key?.id.startsWith("#")) return key && isWanted(key) ? [key] : [];
+  const ends = readOr(entry, decodeSharedEnds);
+  return (ends?.ids ?? []).flatMap((id, index) => {
+    const name = ends?.names?.[index];
+    if (name !== undefined && names && !names.includes(name)) return [];
+    const task = { id, ms: key.ms - (ends?.earlierMs[index] ?? 0) };
+    return isWanted(task) ? [task] : [];
+  });
+}
+
+/** The task of an entry under `ready/`, if it may match. */
+export function tasksInQueue(selection: Selection, entry: Entry): TimePosition[] {
+  const { prefix, names, roots, sinceMs } = selection;
+  const ready = readOr(entry, decodeReady);
+  if (!ready?.id.startsWith(prefix) || (roots && ready.parent)) return [];
+  if (names && !names.includes(ready.name)) return [];
+  // Not every entry says since when its task is pending.
+  const changedMs = ready.attempt === undefined ? ready.spec?.createdAt : ready.since;
+  if (changedMs !== undefined && changedMs < sinceMs) return [];
+  return [{ id: ready.id, ms: queuedMs(entry.key) }];
+}
+
+/** The time of a position in a queue, from a text that ends with its sequence. */
+export function queuedMs(text: string): number {
+  return unlessThrows(() => sequenceTime(text.slice(-SEQUENCE_LENGTH))) ?? 0;
+}
+
+/** The time by which the index sorts a task. */
+export function listedMs(task: StoredTask): number {
+  const state = currentState(task.spec, task.state);
+  if (state.state === "pending") return queuedMs(positionOf(task.spec, state).sequence);
+  return state.state === "running" ? (state.takenAt ?? 0) : state.at;
+}
