@@ -36,7 +36,7 @@ import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isWorkflowOrStep } from "../../task/records/current.ts";
 import { decodeDue, decodeReady } from "../../task/records/decode.ts";
-import { expectedEntry } from "../../task/records/index-entries.ts";
+import { byEntry, expectedEntry } from "../../task/records/index-entries.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { ReadyRecord, SpecRecord } from "../../task/records/records.ts";
 import { removePart } from "../../task/removal/remove-part.ts";
@@ -168,7 +168,8 @@ async function removeFresh(store: Store, waiting: readonly IndexedTask[]): Promi
  */
 function removeFreshPart({ key, modRevision }: Entry, spec: SpecRecord): Part {
   const others = [...deadlineWrites(spec), ...expectedEntry(spec, undefined)];
-  const deletes = others.map((entry) => del(entry.key));
+  const listed = byEntry(spec, currentState(spec, undefined));
+  const deletes = [...others, ...listed].map((entry) => del(entry.key));
   return {
     guards: [keyUnchanged(key, modRevision)],
     writes: [del(key), del(taskKey(spec.id, "spec")), ...uniqueDeletes(spec), ...deletes],

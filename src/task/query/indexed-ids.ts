@@ -47,7 +47,8 @@ export async function* indexedById(listing: Listing, index: OpenIndex): Slices {
   let collected = await collector.collect(Math.max(IDS_MIN, IDS_PER_TASK * listing.limit));
   while (!collected) {
     const { value: slice } = await scan.next();
-    if (slice) yield slice;
+    // A watch must begin at the earlier of the two revisions.
+    if (slice) yield { ...slice, revision: index.revision };
     if (slice?.cursor === undefined) return;
     cursor = slice.cursor;
     collected = await collector.collect(IDS_PER_SCANNED_KEY * slice.keys);

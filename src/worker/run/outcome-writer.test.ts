@@ -25,7 +25,13 @@ const kept = (
   record: Partial<ExpireRecord> = {},
 ): EndPartWithExpiry => ({
   ...outcome(taskKey(id, "state")),
-  expiry: { id, expireAt: minutes * 60_000, record: { queue: "q", bytes: 10, ...record } },
+  expiry: {
+    id,
+    name: "n",
+    at: 0,
+    expireAt: minutes * 60_000,
+    record: { queue: "q", bytes: 10, ...record },
+  },
 });
 
 /**
@@ -54,7 +60,7 @@ async function setup(denied = "", lost = 0) {
   const entries = async () => {
     const page = await memory.range(prefixRange("expire/"));
     return page.entries.map(({ key, value, modRevision }) => {
-      const { v: _, ...record } = decodeExpire(value) as ExpireRecord & { v: number };
+      const { v: _, listed: __, ...record } = decodeExpire(value) as ExpireRecord & { v: number };
       return { minute: key.slice(7, 19), ...record, modRevision };
     });
   };

@@ -16,7 +16,7 @@ test("store upgrade: refuses while a node is older, and warns about producers", 
   expect((await sandbox.etask("store", "upgrade", "--dry-run")).stdout).toContain("Would raise");
   expect(await sandbox.etask("store", "upgrade")).toMatchObject({
     code: 0,
-    stdout: "Raised the store's layout from 1 to 3.",
+    stdout: "Raised the store's layout from 1 to 4.",
     stderr: expect.stringContaining("Producers"),
   });
 });

@@ -226,7 +226,7 @@ test("layout 2 has no seeds; after the upgrade, old tasks keep their keys", asyn
     name: "waiting",
     async run(_: undefined, ctx) {
       own.add(ctx.idempotencyKey);
-      await ctx.sleep("wait", "3s");
+      await ctx.sleep("wait", "15s");
       await ctx.run(charge, "a later child");
     },
   });

@@ -327,5 +327,5 @@ test("remove: takes everything of a task that waits or has ended, and nothing of
   expect(await app.backend.remove("waits")).toBe(true);
   expect(await app.backend.remove("waits")).toBe(false);
   const { entries } = await world.store.range({ start: "", end: "\x7f" });
-  expect(entries.filter(({ key }) => !key.startsWith("worker/"))).toHaveLength(before);
+  expect(entries.filter(({ key }) => !/^(worker|lane)\//.test(key))).toHaveLength(before);
 });

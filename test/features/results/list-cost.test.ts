@@ -8,6 +8,7 @@ import { type KeyRange, sizeOf } from "../../../src/store/range.ts";
 import type { RangeOptions } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { sequenceFloor } from "../../../src/task/keys/ready-keys.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
@@ -27,7 +28,8 @@ class WeighingStore extends PassingStore {
   }
 }
 
-async function setUp(world: World) {
+async function setUp(world: World, layout = 4) {
+  if (layout === 3) await useThirdLayout(world.store);
   const held = holdStore(WeighingStore);
   const task = defineTask({ name: "mail", run: (_: string) => {} });
   const app = await world.app([task], { decorate: held.decorate });
@@ -46,49 +48,61 @@ async function allNewestFirst(app: App, limit: number, between: () => Promise<un
   return ids;
 }
 
-test.each(["chosen", "generated"])(
-  "list: the newest 20 with %s ids cost few other inputs",
-  async (kind) => {
+test.each([
+  ["chosen", 3],
+  ["generated", 3],
+  ["chosen", 4],
+  ["generated", 4],
+])("list: the newest 20 with %s ids cost few other inputs (layout %i)", async (kind, layout) => {
+  await using world = createWorld();
+  const { app, task, store } = await setUp(world, layout);
+  const ids: string[] = [];
+  for (let index = 0; index < 400; index += 1) {
+    const options = kind === "chosen" ? { id: `order-${(index * 7_919) % 401}` } : {};
+    ids.unshift((await task.delay(INPUT, options)).id);
+    // The index sorts the tasks of one millisecond by id.
+    if (layout === 4) await world.clock.advance(1);
+  }
+  await world.clock.advance(5);
+  const first = await app.tasks.list({ latest: true, limit: 20 });
+  const second = await app.tasks.list({
+    latest: true,
+    limit: 20,
+    cursor: first.cursor as string,
+  });
+  expect([...first.items, ...second.items].map(({ id }) => id)).toEqual(ids.slice(0, 40));
+  expect(store.bytes).toBeLessThan(80 * INPUT.length);
+});
+
+test.each([3, 4])(
+  "list: filters by state and the counts of queues download few inputs (layout %i)",
+  async (layout) => {
     await using world = createWorld();
-    const { app, task, store } = await setUp(world);
-    const ids: string[] = [];
-    for (let index = 0; index < 400; index += 1) {
-      const options = kind === "chosen" ? { id: `order-${(index * 7_919) % 401}` } : {};
-      ids.unshift((await task.delay(INPUT, options)).id);
+    const { app, task, store } = await setUp(world, layout);
+    await task.delayMany(Array(400).fill(INPUT), (_, index) => ({ id: `t${index}`, in: "1m" }));
+    await app.tasks.cancel("t250");
+    for (const latest of [false, true]) {
+      const page = await app.tasks.list({ state: "cancelled", latest });
+      expect(page).toMatchObject({ items: [{ id: "t250" }], cursor: undefined });
     }
-    await world.clock.advance(5);
-    const first = await app.tasks.list({ latest: true, limit: 20 });
-    const second = await app.tasks.list({
-      latest: true,
-      limit: 20,
-      cursor: first.cursor as string,
-    });
-    expect([...first.items, ...second.items].map(({ id }) => id)).toEqual(ids.slice(0, 40));
-    expect(store.bytes).toBeLessThan(80 * INPUT.length);
+    expect((await app.tasks.list({ state: "pending" })).items).toEqual([]);
+    expect(await app.queues.list()).toMatchObject([{ scheduled: 399 }]);
+    const soon = await startableSoon(app.store, "default", world.clock.now() + 60_000);
+    expect(soon.count).toBe(399);
+    expect(store.bytes).toBeLessThan(60 * INPUT.length);
   },
 );
 
-test("list: filters by state and the counts of queues download few inputs", async () => {
-  await using world = createWorld();
-  const { app, task, store } = await setUp(world);
-  await task.delayMany(Array(400).fill(INPUT), (_, index) => ({ id: `t${index}`, in: "1m" }));
-  await app.tasks.cancel("t250");
-  for (const latest of [false, true]) {
-    const page = await app.tasks.list({ state: "cancelled", latest });
-    expect(page).toMatchObject({ items: [{ id: "t250" }], cursor: undefined });
-  }
-  expect((await app.tasks.list({ state: "pending" })).items).toEqual([]);
-  expect(await app.queues.list()).toMatchObject([{ scheduled: 399 }]);
-  const soon = await startableSoon(app.store, "default", world.clock.now() + 60_000);
-  expect(soon.count).toBe(399);
-  expect(store.bytes).toBeLessThan(60 * INPUT.length);
-});
-
-test.each([false, true])(
-  "list: pages neither skip nor repeat (keysOnly ignored: %s)",
-  async (ignores) => {
+test.each([
+  [false, 3],
+  [true, 3],
+  [false, 4],
+  [true, 4],
+])(
+  "list: pages neither skip nor repeat (keysOnly ignored: %s, layout %i)",
+  async (ignores, layout) => {
     await using world = createWorld();
-    const { app, task, store } = await setUp(world);
+    const { app, task, store } = await setUp(world, layout);
     store.ignoresKeysOnly = ignores;
     const ids: string[] = [];
     for (let round = 0; round < 6; round += 1) {

@@ -7,6 +7,7 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import type { ListOptions } from "../../../src/task/query/filter.ts";
 import { pagingOf, queryTasks, selectionOf } from "../../../src/task/query/query.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
@@ -46,38 +47,44 @@ async function makeLarge({ store }: World, ids: readonly string[]): Promise<void
   for (let at = 0; at < parts.length; at += 90) await store.commit(parts.slice(at, at + 90));
 }
 
-test("list: with latest every task comes once, the newest first, whatever the ids", async () => {
-  await using world = createWorld();
-  const task = echo();
-  const app = await world.app([task]);
-  const made: string[] = [];
-  // A quiet day, and a burst at its end: each of its milliseconds has ids of every kind.
-  const pauses = [...Array(20).fill(4_320_000), ...Array(50).fill(1)];
-  for (const pause of pauses) {
-    await world.clock.advance(pause);
-    const now = world.clock.now();
-    const handles = await task.delayMany(Array(30).fill(1), (_, index) => optionsOf(index, now));
-    const ids = handles.map(({ id }) => id);
-    await makeLarge(world, ids.slice(0, 2));
-    made.push(...ids);
-  }
-  await world.clock.advance(86_400_000);
-  for (const [limit, prefix] of [
-    [1_000, ""],
-    [170, ""],
-    [90, "node-7/"],
-  ] as const) {
-    const pages = await pagesOf(app, { limit, prefix });
-    const tasks = pages.flatMap((page) => page.tasks);
-    const times = tasks.map(({ createdAt }) => createdAt.getTime());
-    expect(times).toEqual(times.toSorted((a, b) => b - a));
-    expect(idsIn(pages).toSorted()).toEqual(made.filter((id) => id.startsWith(prefix)).toSorted());
-    expect(pages.at(-1)?.partial).toBeUndefined();
-  }
-});
+test.each([3, 4])(
+  "list: with latest every task comes once, the newest first, whatever the ids (layout %i)",
+  async (layout) => {
+    await using world = createWorld();
+    if (layout === 3) await useThirdLayout(world.store);
+    const task = echo();
+    const app = await world.app([task]);
+    const made: string[] = [];
+    // A quiet day, and a burst at its end: each of its milliseconds has ids of every kind.
+    const pauses = [...Array(20).fill(4_320_000), ...Array(50).fill(1)];
+    for (const pause of pauses) {
+      await world.clock.advance(pause);
+      const now = world.clock.now();
+      const handles = await task.delayMany(Array(30).fill(1), (_, index) => optionsOf(index, now));
+      const ids = handles.map(({ id }) => id);
+      if (layout === 3) await makeLarge(world, ids.slice(0, 2));
+      made.push(...ids);
+    }
+    await world.clock.advance(86_400_000);
+    for (const [limit, prefix] of [
+      [1_000, ""],
+      [170, ""],
+      [90, "node-7/"],
+    ] as const) {
+      const pages = await pagesOf(app, { limit, prefix });
+      const tasks = pages.flatMap((page) => page.tasks);
+      const times = tasks.map(({ createdAt }) => createdAt.getTime());
+      expect(times).toEqual(times.toSorted((a, b) => b - a));
+      expect(idsIn(pages).toSorted()).toEqual(
+        made.filter((id) => id.startsWith(prefix)).toSorted(),
+      );
+    }
+  },
+);
 
 test("list: with latest a read that used its share without a find says how to go on", async () => {
   await using world = createWorld();
+  await useThirdLayout(world.store);
   const task = echo();
   const app = await world.app([task]);
   const first = await task.delay(0, { queue: "rare" });
@@ -96,51 +103,63 @@ test("list: with latest a read that used its share without a find says how to go
   expect(cursor).not.toBe("");
 });
 
-test("list: with latest, of too many chosen ids the last ones are known from the history", async () => {
-  await using world = createWorld();
-  const task = echo();
-  const app = await world.app([task]);
-  const ids = Array.from({ length: 700 }, (_, index) => `order-${(index * 7_919) % 701}`);
-  await task.delayMany(ids, (_, index) => ({ id: ids[index] ?? "" }));
-  await makeLarge(world, ids);
-  for (const id of ["order-9-new", "a", "z"]) {
-    await world.clock.advance(1_000);
-    await task.delay(0, { id });
-  }
-  const newest = await app.backend.list({ latest: true, limit: 2 });
-  expect(newest.tasks.map(({ id }) => id)).toEqual(["z", "a"]);
-  const { cursor = "" } = newest;
-  const next = await app.backend.list({ latest: true, limit: 1, cursor });
-  expect(next.tasks.map(({ id }) => id)).toEqual(["order-9-new"]);
-  world.storage.compact(await currentRevision(world.store));
-  expect(await app.backend.list({ latest: true })).toMatchObject({ tasks: [], partial: true });
-});
+test.each([3, 4])(
+  "list: latest reaches every task among many chosen ids (layout %i)",
+  async (layout) => {
+    await using world = createWorld();
+    if (layout === 3) await useThirdLayout(world.store);
+    const task = echo();
+    const app = await world.app([task]);
+    const ids = Array.from({ length: 700 }, (_, index) => `order-${(index * 7_919) % 701}`);
+    await task.delayMany(ids, (_, index) => ({ id: ids[index] ?? "" }));
+    if (layout === 3) await makeLarge(world, ids);
+    for (const id of ["order-9-new", "a", "z"]) {
+      await world.clock.advance(1_000);
+      await task.delay(0, { id });
+    }
+    const newest = await app.backend.list({ latest: true, limit: 2 });
+    expect(newest.tasks.map(({ id }) => id)).toEqual(["z", "a"]);
+    const { cursor = "" } = newest;
+    const next = await app.backend.list({ latest: true, limit: 1, cursor });
+    expect(next.tasks.map(({ id }) => id)).toEqual(["order-9-new"]);
+    world.storage.compact(await currentRevision(world.store));
+    const all = idsIn(await pagesOf(app, { limit: 300 }));
+    expect(all.toSorted()).toEqual([...ids, "order-9-new", "a", "z"].toSorted());
+  },
+);
 
-test("list: what runs or waits is found at once among thousands of others", async () => {
-  await using world = createWorld();
-  const held = holdStore(TroubledStore);
-  const { task, calls } = defineHeldTask<number>("held");
-  const app = await world.app([task], { decorate: held.decorate });
-  await app.createWorker({ concurrency: 3 }).start();
-  await world.drive(task.delayMany(Array(1_500).fill(0), { in: "1h" }));
-  const ids = ["c", "a/b", "a", "z", "y"];
-  for (const id of ids) await task.delay(1, { id });
-  await world.until(() => calls.length === 3);
-  const read = held.store.entriesRead;
-  const running = { state: "running" } as const;
-  const first = await app.tasks.list({ ...running, limit: 2 });
-  expect(first).toMatchObject({ items: [{ id: "a" }, { id: "a/b" }], cursor: "a/b" });
-  const { cursor = "" } = first;
-  expect(await app.tasks.list({ ...running, cursor })).toMatchObject({ items: [{ id: "c" }] });
-  expect(idsIn([await app.backend.list({ ...running, prefix: "a/" })])).toEqual(["a/b"]);
-  const open = { state: ["pending", "running"], latest: true } as const;
-  const latest = await app.backend.list({ ...open, limit: 4 });
-  expect(idsIn([latest])).toEqual(["y", "z", "a", "a/b"]);
-  const rest = await app.backend.list({ ...open, cursor: latest.cursor as string });
-  expect([idsIn([rest]), rest.cursor]).toEqual([["c"], undefined]);
-  expect(held.store.entriesRead - read).toBeLessThan(200);
-  for (const { end } of calls) end.resolve(undefined);
-});
+test.each([3, 4])(
+  "list: what runs or waits is found at once among thousands of others (layout %i)",
+  async (layout) => {
+    await using world = createWorld();
+    if (layout === 3) await useThirdLayout(world.store);
+    const held = holdStore(TroubledStore);
+    const { task, calls } = defineHeldTask<number>("held");
+    const app = await world.app([task], { decorate: held.decorate });
+    await app.createWorker({ concurrency: 3 }).start();
+    await world.drive(task.delayMany(Array(1_500).fill(0), { in: "1h" }));
+    const ids = ["c", "a/b", "a", "z", "y"];
+    for (const id of ids) {
+      await task.delay(1, { id });
+      await world.clock.advance(1);
+    }
+    await world.until(() => calls.length === 3);
+    const read = held.store.entriesRead;
+    const running = { state: "running" } as const;
+    const first = await app.tasks.list({ ...running, limit: 2 });
+    expect(first).toMatchObject({ items: [{ id: "a" }, { id: "a/b" }], cursor: "a/b" });
+    const { cursor = "" } = first;
+    expect(await app.tasks.list({ ...running, cursor })).toMatchObject({ items: [{ id: "c" }] });
+    expect(idsIn([await app.backend.list({ ...running, prefix: "a/" })])).toEqual(["a/b"]);
+    const open = { state: ["pending", "running"], latest: true } as const;
+    const latest = await app.backend.list({ ...open, limit: 4 });
+    expect(idsIn([latest])).toEqual(["y", "z", "a", "a/b"]);
+    const rest = await app.backend.list({ ...open, cursor: latest.cursor as string });
+    expect([idsIn([rest]), rest.cursor]).toEqual([["c"], undefined]);
+    expect(held.store.entriesRead - read).toBeLessThan(200);
+    for (const { end } of calls) end.resolve(undefined);
+  },
+);
 
 test("list: by queue, name, state and time, several of each; all that is given must fit", async () => {
   await using world = createWorld();

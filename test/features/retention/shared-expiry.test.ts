@@ -41,8 +41,8 @@ test("shared expiry: tasks go without a read of theirs, by deletions alone", asy
   await during(9 * MINUTE, runSweeper);
   expect(keys("task/")).toHaveLength(2 * inputs.length);
   await during(3 * MINUTE, runSweeper);
-  expect([...keys("task/"), ...keys("expire/")]).toEqual([]);
-  expect(store.reads.filter((key) => !key.startsWith("expire/"))).toEqual([]);
+  expect([...keys("task/"), ...keys("expire/"), ...keys("by/")]).toEqual([]);
+  expect(store.reads.filter((key) => !/^(expire\/|meta$)/.test(key))).toEqual([]);
   const writes = store.commits.flat().flatMap((part) => part.writes);
   expect(writes.every(({ op }) => op === "delete")).toBe(true);
 });

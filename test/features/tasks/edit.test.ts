@@ -195,7 +195,11 @@ test("remove: takes a delayed task, one without its ready entry, and all that be
   }
   expect(await app.broker.remove(delayed.id)).toBe(true);
   expect(await app.broker.remove(lost.id)).toBe(true);
-  expect(await keysOf(world, "")).toEqual(["meta"]);
+  expect(await keysOf(world, "")).toEqual([
+    "lane/pending/default/quick",
+    "lane/scheduled/default/quick",
+    "meta",
+  ]);
 });
 
 test("update: a waiting task moves to another queue and priority and keeps its place in time", async () => {

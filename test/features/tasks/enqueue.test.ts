@@ -73,10 +73,12 @@ test("delay: an id that belongs to a task of another name is refused, however it
   await using world = createWorld();
   const [first, other] = [count(), format()];
   await world.app([first, other]);
+  const disk = { device: "sdb" };
   await first.delay(1, { id: "order-7" });
+  // The first enqueue of a type also writes its lane.
+  await other.delay(disk);
   const { revision } = world.storage;
   const taken = refused("ID_TAKEN", "already used by task count; disk.format was not enqueued");
-  const disk = { device: "sdb" };
   await expect(other.delay(disk, { id: "order-7" })).rejects.toThrow(taken);
   await expect(other.delay(disk, { id: "order-7", unique: "sdb" })).rejects.toThrow(taken);
   const { landed, missing, cause } = await partialOf(

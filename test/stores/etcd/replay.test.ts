@@ -2,8 +2,9 @@ import { expect, test } from "vitest";
 import { type Clock, systemClock } from "../../../src/base/time/clock.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
-import { tasksRange } from "../../../src/task/keys/keyspace.ts";
-import { replayCreated } from "../../../src/task/query/replay-created.ts";
+import { prefixRange } from "../../../src/store/range.ts";
+import { replay } from "../../../src/store/replay.ts";
+import { currentRevision } from "../../../src/task/read/current-revision.ts";
 import { openStoreOn } from "../../support/etcd-harness.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 
@@ -23,22 +24,24 @@ test("replay: what was created last is known, after a compaction and beside othe
   const task = defineTask({ name: "echo", run: (input: unknown) => input });
   await using app = await createApp({ store, tasks: [task], beat: false, logger: false });
   const created = async (clock: Clock) => {
-    const replayed = await replayCreated(store, clock, tasksRange("n/")).next();
-    return replayed.value?.groups.map(({ id }) => id);
+    const asked = { after: 0, until: await currentRevision(store), silenceMs: 5_000 };
+    const { events } = await replay(store, clock, prefixRange(""), asked);
+    const puts = events.filter(({ type }) => type === "put");
+    return puts.flatMap(({ key }) => /^task\/(n\/.*)#spec$/.exec(key)?.[1] ?? []);
   };
   const { revision } = await task.delay(1, { id: "n/old" });
   await task.delay(1, { id: "n/gone" });
   await task.delay(1, { id: "m/other" });
   await task.delay(1, { id: "n/new" });
   await app.backend.remove("n/gone");
-  expect(await created(systemClock)).toEqual(["n/new", "n/old"]);
+  expect(await created(systemClock)).toEqual(["n/old", "n/gone", "n/new"]);
 
   // The newest revision is none of ours: no watch of our namespace tells it.
   await using theirs = await openStoreOn(server, "theirs");
   await theirs.commit([{ guards: [], writes: [put("task/n/foreign#spec", new Uint8Array())] }]);
-  expect(await created(createImpatientClock())).toEqual(["n/new", "n/old"]);
+  expect(await created(createImpatientClock())).toEqual(["n/old", "n/gone", "n/new"]);
 
   await store.compact(revision);
   await app.tasks.cancel("n/old");
-  expect(await created(systemClock)).toEqual(["n/new"]);
+  expect(await created(systemClock)).toEqual(["n/gone", "n/new"]);
 });

@@ -126,7 +126,7 @@ describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => 
     const options = { tasks: [flow, child, other], codec: { encode: flip, decode: flip } };
     const start = () => createApp({ ...options, store: storage.open(), logger: false });
     const producer = await start();
-    await upgradeLayout(producer.store);
+    await upgradeLayout(producer.store, { clock: systemClock });
     await flow.delay(undefined, { id: "f", queue: "flows" });
     await producer.close();
     const backup = storage.revision;
