@@ -8,8 +8,7 @@
  */
 import { nextTurn } from "../../base/time/clock.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
-import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, type KeyRange } from "../../store/range.ts";
+import type { KeyRange } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
 import { laneRange } from "../keys/lane-keys.ts";
 import { requireId } from "../keys/names.ts";
@@ -17,7 +16,7 @@ import { readyRange } from "../keys/ready-keys.ts";
 import { listInFlightIds } from "../read/running-view.ts";
 import { scanById } from "./by-id.ts";
 import type { Selection } from "./filter.ts";
-import { type OpenIndex, tasksInLane, tasksInQueue } from "./lanes.ts";
+import { GrowingPages, type OpenIndex, tasksInLane, tasksInQueue } from "./lanes.ts";
 import type { CollectedIds, Listing, Slices, TimePosition } from "./listing.ts";
 
 /** The ids that are collected before a scan begins: for each wanted task, and at least. */
@@ -76,11 +75,9 @@ export async function* slicesAfter({ ids, revision }: CollectedIds, cursor?: str
   } while (from < ids.length);
 }
 
-/** A lane or a queue, as far as it has not been read. */
+/** A lane or a queue that has unread entries. */
 interface Source {
-  readonly reader: PageReader;
-  readonly range: KeyRange;
-  readonly limit: number;
+  readonly pages: GrowingPages;
   readonly tasksIn: (selection: Selection, entry: Entry) => TimePosition[];
 }
 
@@ -93,7 +90,7 @@ class IdCollector {
 
   constructor(listing: Listing, index: OpenIndex) {
     const sourceOf = (range: KeyRange, tasksIn: Source["tasksIn"]) => {
-      return { reader: new PageReader(index.store), range, limit: FIRST_READ, tasksIn };
+      return { pages: new GrowingPages(index.store, range, FIRST_READ), tasksIn };
     };
     this.#listing = listing;
     this.#index = index;
@@ -111,9 +108,9 @@ class IdCollector {
     while (this.#sources.length > 0) {
       if (this.#credit <= 0 || this.#ids.size > IDS_MAX) return undefined;
       const sources = this.#sources.splice(0, READS_AT_ONCE);
-      await Promise.all(sources.map((source) => this.#readOn(source)));
+      const counts = await Promise.all(sources.map((source) => this.#readOn(source)));
       // An embedded store answers without a turn of the event loop, which other work needs.
-      if (sources.some(({ limit }) => limit === RANGE_LIMIT_MAX)) await nextTurn(clock);
+      if (counts.includes(RANGE_LIMIT_MAX)) await nextTurn(clock);
     }
     const running = hasRunning ? await listInFlightIds(store, queues) : [];
     for (const id of running) if (id.startsWith(prefix)) this.#ids.add(id);
@@ -121,15 +118,13 @@ class IdCollector {
     return { ids: [...this.#ids].sort(), revision };
   }
 
-  async #readOn(source: Source): Promise<void> {
-    const { reader, range, limit, tasksIn } = source;
-    const { entries, more } = await reader.range(range, { limit });
-    const tasks = entries.flatMap((entry) => tasksIn(this.#listing, entry));
+  /** Reads a page, and returns the number of its entries. */
+  async #readOn(source: Source): Promise<number> {
+    const entries = await source.pages.read();
+    const tasks = entries.flatMap((entry) => source.tasksIn(this.#listing, entry));
     for (const { id } of tasks) this.#ids.add(id);
     this.#credit -= Math.max(tasks.length, COST_OF_ENTRY * entries.length);
-    const last = more ? entries.at(-1) : undefined;
-    if (!last) return;
-    const rest = { start: afterKey(last.key), end: range.end };
-    this.#sources.push({ ...source, range: rest, limit: Math.min(4 * limit, RANGE_LIMIT_MAX) });
+    if (source.pages.lastKey !== undefined) this.#sources.push(source);
+    return entries.length;
   }
 }

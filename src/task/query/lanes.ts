@@ -4,7 +4,10 @@
  */
 import { unlessThrows } from "../../base/unless-throws.ts";
 import { listAll } from "../../coordination/follower.ts";
+import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import { PageReader } from "../../store/page-reader.ts";
 import { PastStore } from "../../store/past-store.ts";
+import { afterKey, type KeyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { LANES_RANGE, type Lane, parseByKey, parseLaneKey } from "../keys/lane-keys.ts";
@@ -59,6 +62,36 @@ function mayMatch({ states, queues, names, roots }: Selection, lane: Lane): bool
     (names?.includes(lane.name) ?? true) &&
     !(roots && lane.hasChildren)
   );
+}
+
+/** Reads one lane or queue from its start, in pages that grow. */
+export class GrowingPages {
+  /** The last key read; `undefined` before the first page, and after the last. */
+  lastKey: string | undefined;
+  readonly #store: Store;
+  readonly #reader: PageReader;
+  #range: KeyRange;
+  #limit: number;
+
+  constructor(store: Store, range: KeyRange, firstLimit: number) {
+    this.#store = store;
+    this.#reader = new PageReader(store);
+    this.#range = range;
+    this.#limit = Math.min(firstLimit, RANGE_LIMIT_MAX);
+  }
+
+  /** The next entries. */
+  async read(): Promise<readonly Entry[]> {
+    const limit = this.#limit;
+    // A `PageReader` makes many reads for a page, which pays only in a long walk on etcd.
+    const isPlain = limit < RANGE_LIMIT_MAX || this.#store.hasLosslessWatches;
+    const source = isPlain ? this.#store : this.#reader;
+    const { entries, more } = await source.range(this.#range, { limit });
+    this.lastKey = more ? entries.at(-1)?.key : undefined;
+    if (this.lastKey) this.#range = { start: afterKey(this.lastKey), end: this.#range.end };
+    this.#limit = Math.min(4 * limit, RANGE_LIMIT_MAX);
+    return entries;
+  }
 }
 
 /** The tasks of an entry under `by/` that may match. */

@@ -6,16 +6,16 @@
  * of them have been read. Each round moves it back, and yields the tasks that it has passed.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, type KeyRange } from "../../store/range.ts";
+import type { KeyRange } from "../../store/range.ts";
+import type { Entry } from "../../store/store.ts";
 import { tasksRange } from "../keys/keyspace.ts";
 import { LANE_MS_MAX, laneRange, parseByKey } from "../keys/lane-keys.ts";
 import { readTaskKeys } from "../read/read-tasks.ts";
 import { listRunning } from "../read/running-view.ts";
 import { SHARED_SPAN_MS } from "../records/entry-records.ts";
 import { scanById } from "./by-id.ts";
-import { listedMs, type OpenIndex, tasksInLane } from "./lanes.ts";
+import { GrowingPages, listedMs, type OpenIndex, tasksInLane } from "./lanes.ts";
 import {
   inTimeOrder,
   type Listed,
@@ -29,69 +29,64 @@ import { NewestPending } from "./newest-pending.ts";
 
 /** The horizon once everything has been read. */
 const BEFORE_ALL = -1;
-const FIRST_READ = 8;
+const FIRST_READ_MIN = 8;
 const READS_AT_ONCE = 64;
+/** After so many entries, a round ends although it has found few tasks. */
+const ROUND_KEYS = 4_000;
 /** The tasks with a prefix are read and sorted, if so many reads reach all their keys. */
 const PREFIX_READS_MAX = 4;
 
 /** A lane while it is read. All its tasks after `horizon` have been found. */
 interface OpenLane {
-  readonly reader: PageReader;
-  range: KeyRange;
-  limit: number;
+  readonly pages: GrowingPages;
   horizon: number;
 }
 
 /** The tasks that may match, the newest change first. */
 export async function* recentFirst(listing: Listing, index: OpenIndex): Slices {
-  const { cursor, sinceMs } = listing;
+  const { cursor, sinceMs, limit } = listing;
   const { store, revision } = index;
   const untilMs = positionIn(cursor)?.ms ?? LANE_MS_MAX;
   if (await hasFewWithPrefix(listing)) return yield* sortedWithPrefix(listing, revision);
-  const lanes: OpenLane[] = index.lanes.map((lane) => ({
-    reader: new PageReader(store),
+  const firstRead = Math.max(FIRST_READ_MIN, Math.ceil((limit + 1) / index.lanes.length));
+  const lanes: OpenLane[] = index.lanes.map((lane) => {
     // A shared entry has the time of its last task.
-    range: laneRange(lane, sinceMs, untilMs + SHARED_SPAN_MS),
-    limit: FIRST_READ,
-    horizon: LANE_MS_MAX,
-  }));
+    const range = laneRange(lane, sinceMs, untilMs + SHARED_SPAN_MS);
+    return { pages: new GrowingPages(store, range, firstRead), horizon: LANE_MS_MAX };
+  });
   const pending = new NewestPending(listing, index);
   let found = await runningTasks(listing, index);
-  let wanted = listing.limit;
+  let [wanted, keys] = [limit, 0];
   for (let horizon = untilMs; horizon !== BEFORE_ALL;) {
-    const behind = lanes.filter((lane) => lane.horizon >= horizon);
-    const read = await mapConcurrent(behind, (lane) => readOn(listing, lane), READS_AT_ONCE);
-    found = found.concat(...read.map(({ tasks }) => tasks));
     const ofLanes = lanes.reduce((newest, lane) => Math.max(newest, lane.horizon), BEFORE_ALL);
-    if (ofLanes >= horizon) continue;
-    // Pending tasks are read only as far back as a page needs them.
-    const times = found.flatMap(({ ms }) => (ms < untilMs ? ms : [])).sort((a, b) => b - a);
-    const queued = await pending.between(Math.max(ofLanes + 1, times[wanted] ?? 0), horizon);
-    wanted *= 4;
+    const times = found.flatMap(({ ms }) => (ms > ofLanes && ms < untilMs ? ms : []));
+    const hasEnough = ofLanes === BEFORE_ALL || times.length > wanted || keys >= ROUND_KEYS;
+    if (ofLanes >= horizon || !hasEnough) {
+      const behind = lanes.filter((lane) => lane.horizon === ofLanes);
+      const entries = (await mapConcurrent(behind, readOn, READS_AT_ONCE)).flat();
+      found = found.concat(entries.flatMap((entry) => tasksInLane(listing, entry)));
+      keys += entries.length;
+      continue;
+    }
+    // Pending tasks are read only as far back as they are needed.
+    const fromMs = times.sort((a, b) => b - a)[wanted] ?? ofLanes + 1;
+    const queued = await pending.between(fromMs, horizon);
     horizon = queued.sinceMs - 1;
     const { passed = [], ahead = [] } = Object.groupBy(found.concat(queued.tasks), ({ ms }) =>
       ms > horizon ? "passed" : "ahead",
     );
-    found = ahead;
     const listed = distinct(passed, cursor).map((each) => ({ ...each, existedAt: revision }));
-    const keys = read.reduce((sum, each) => sum + each.keys, queued.keys);
-    yield {
-      listed,
-      cursor: horizon === BEFORE_ALL ? undefined : `${horizon + 1}/`,
-      revision,
-      keys,
-    };
+    const next = horizon === BEFORE_ALL ? undefined : `${horizon + 1}/`;
+    yield { listed, cursor: next, revision, keys: keys + queued.keys };
+    [found, wanted, keys] = [ahead, 4 * wanted, 0];
   }
 }
 
-async function readOn(listing: Listing, lane: OpenLane) {
-  const { entries, more } = await lane.reader.range(lane.range, { limit: lane.limit });
-  const last = more ? entries.at(-1) : undefined;
-  lane.horizon = last ? (parseByKey(last.key)?.ms ?? lane.horizon) : BEFORE_ALL;
-  lane.limit = Math.min(4 * lane.limit, RANGE_LIMIT_MAX);
-  if (last) lane.range = { start: afterKey(last.key), end: lane.range.end };
-  const tasks = entries.flatMap((entry) => tasksInLane(listing, entry));
-  return { tasks, keys: entries.length };
+async function readOn(lane: OpenLane): Promise<readonly Entry[]> {
+  const entries = await lane.pages.read();
+  const { lastKey } = lane.pages;
+  lane.horizon = lastKey === undefined ? BEFORE_ALL : (parseByKey(lastKey)?.ms ?? lane.horizon);
+  return entries;
 }
 
 async function runningTasks({ queue, queues, prefix }: Listing, index: OpenIndex) {
