@@ -65,7 +65,7 @@ export interface Filled {
   readonly newest: readonly string[];
 }
 
-/** Adds `size` tasks in rounds, so that all kinds are spread over time, and about 300 to find. */
+/** Adds `size` tasks in rounds, so that all kinds are spread over time, and about 200 to find. */
 export async function fillShop(size: number, add: Add): Promise<Filled> {
   const count = (share: keyof typeof MIX) => Math.round((size * MIX[share]) / ROUNDS);
   const rare: string[] = [];
