@@ -1,6 +1,6 @@
 import type { App } from "../../../src/app/app.ts";
 import { createGroupCommitStore } from "../../../src/store/group-commit-store.ts";
-import { defineTask } from "../../../src/task/define/task.ts";
+import { defineTask, type RegisteredTask } from "../../../src/task/define/task.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { type Counts, Meter, type MeterOptions } from "./meter.ts";
@@ -16,13 +16,18 @@ export interface Member {
   readonly task: ReturnType<typeof defineJob>;
 }
 
+interface JoinOptions extends Pick<MeterOptions, "counts"> {
+  /** Further task types of the member. */
+  readonly tasks?: readonly RegisteredTask[];
+}
+
 /**
  * Processes on one store, in virtual time: a call to the store takes 1 ms, a handler 5 ms, and
  * computing nothing. So what is counted, and how long it takes, are the same on every machine.
  */
 export interface Fleet extends AsyncDisposable {
   readonly world: World;
-  join(options?: Pick<MeterOptions, "counts">): Promise<Member>;
+  join(options?: JoinOptions): Promise<Member>;
   /** Starts a worker on each of so many new members, and waits until all have found their place. */
   startWorkers(count: number, concurrency: number): Promise<readonly Member[]>;
   /** Waits until so many more tasks have ended than when it was last called. */
@@ -36,10 +41,10 @@ export function createFleet(seed?: number): Fleet {
   const finished = noteEvents("etask:task:finished");
   let seen = 0;
   const travel = () => world.clock.sleep(TRAVEL_MS);
-  const join: Fleet["join"] = async (options) => {
+  const join: Fleet["join"] = async ({ tasks = [], ...options } = {}) => {
     const task = defineJob(world);
     const meters: Meter[] = [];
-    const app = await world.app([task], {
+    const app = await world.app([task, ...tasks], {
       beat: false,
       decorate: (store) => {
         const meter = new Meter(store, { ...options, travel });

@@ -1,5 +1,6 @@
 import { runSweeper } from "../../../src/beat/sweeper.ts";
 import type { Part } from "../../../src/store/part.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { costsOf, createFleet, type Fleet, inputs, type Job, type Member } from "./fleet.ts";
 import { type Allocations, measureAllocations } from "./measure-allocations.ts";
 import type { Counts } from "./meter.ts";
@@ -17,8 +18,18 @@ export type Costs = Readonly<Record<Step, Readonly<Counts & Partial<Allocations>
 /**
  * The steps of a task. `work` is all that a worker does; `take` and `finish` are those of its parts
  * that begin and end attempts; `await` is what a producer needs besides to hear of the results.
+ * `backlog` is `work` with handlers that return at once, and `backlog20` the same with 20 names.
  */
-export type Step = "enqueue" | "enqueueMany" | "work" | "take" | "finish" | "await" | "sweep";
+export type Step =
+  | "enqueue"
+  | "enqueueMany"
+  | "work"
+  | "take"
+  | "finish"
+  | "backlog"
+  | "backlog20"
+  | "await"
+  | "sweep";
 
 /** Runs the load step by step, in virtual time: the result is the same each time. */
 export async function measureCosts(): Promise<Costs> {
@@ -34,6 +45,8 @@ async function countSteps(): Promise<Readonly<Record<Step, Counts>>> {
     work: await work(),
     take: await work(isTake),
     finish: await work((part) => !isTake(part)),
+    backlog: await backlog(1),
+    backlog20: await backlog(20),
     await: await awaitResults(),
     sweep: await sweep(),
   };
@@ -68,6 +81,22 @@ async function work(counts?: (part: Part) => boolean): Promise<Counts> {
   await using fleet = createFleet();
   await enqueued(fleet);
   const worker = await fleet.join(counts && { counts });
+  worker.meter.take();
+  await fleet.world.drive(worker.app.createWorker({ concurrency: CONCURRENCY }).start());
+  await fleet.ended(TASKS);
+  return costsOf([worker], TASKS);
+}
+
+/** The names take turns in the queue. */
+async function backlog(names: number): Promise<Counts> {
+  await using fleet = createFleet();
+  const define = () =>
+    Array.from({ length: names }, (_, n) => defineTask({ name: `job${n}`, run(_job: Job) {} }));
+  const tasks = define();
+  await fleet.join({ tasks });
+  const calls = inputs(TASKS / names).flatMap((job) => tasks.map((task) => task.delay(job)));
+  await fleet.world.drive(Promise.all(calls));
+  const worker = await fleet.join({ tasks: define() });
   worker.meter.take();
   await fleet.world.drive(worker.app.createWorker({ concurrency: CONCURRENCY }).start());
   await fleet.ended(TASKS);

@@ -11,6 +11,7 @@ import type {
   WatchOptions,
 } from "../../../src/store/store.ts";
 import { isHeartbeatKey } from "../../../src/task/keys/keyspace.ts";
+import { isByKey, parseLaneKey } from "../../../src/task/keys/lane-keys.ts";
 import { onTheWay } from "./on-the-way.ts";
 
 /** What a store was asked for, and what it delivered. */
@@ -23,6 +24,10 @@ export interface Counts {
   operations: number;
   /** Keys and values of all writes. */
   bytes: number;
+  /** Entries that were put into the index of tasks. */
+  indexed: number;
+  /** Keys that were put into its directory. A process writes each of them once. */
+  lanes: number;
   /** Calls of `get` and `range`. */
   reads: number;
   /** Entries that they returned. */
@@ -36,6 +41,8 @@ const NOTHING: Counts = {
   refused: 0,
   operations: 0,
   bytes: 0,
+  indexed: 0,
+  lanes: 0,
   reads: 0,
   entries: 0,
   events: 0,
@@ -94,6 +101,8 @@ export class Meter extends PassingStore {
       counts.operations += guards.length + writes.length + otherwise.length;
       for (const write of writes) {
         counts.bytes += write.key.length + (write.op === "put" ? write.value.byteLength : 0);
+        if (write.op === "put" && isByKey(write.key)) counts.indexed += 1;
+        if (write.op === "put" && parseLaneKey(write.key)) counts.lanes += 1;
       }
     }
     return results;

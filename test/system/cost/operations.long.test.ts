@@ -30,7 +30,7 @@ async function counted(world: World, tasks: readonly RegisteredTask[]) {
 const TASKS = 300;
 const inputs = Array.from({ length: TASKS }, (_, n) => ({ n }));
 
-test("operations: enqueue costs 2 writes", async () => {
+test("operations: enqueue costs 2 writes, and the first of a process 1 more", async () => {
   await using world = createWorld();
   const quick = defineQuickTask("quick");
   const { store } = await counted(world, [quick]);
@@ -39,11 +39,12 @@ test("operations: enqueue costs 2 writes", async () => {
     new Map([
       ["put #spec", TASKS],
       ["put ready", TASKS],
+      ["put lane", 1],
     ]),
   );
 });
 
-test("operations: a task costs 2 writes to take, 1 to finish, and each batch 3 more", async () => {
+test("operations: a task costs 2 writes to take, 1 to finish, and each batch 4 more", async () => {
   await using world = createWorld();
   const quick = defineQuickTask("quick");
   const producer = await world.app([quick]);
@@ -65,6 +66,8 @@ test("operations: a task costs 2 writes to take, 1 to finish, and each batch 3 m
       ["delete ready", TASKS],
       ["put #state", 2 * TASKS],
       ["put expire", batches],
+      ["put by", batches],
+      ["put lane", 1],
       ["delete hand", batches],
     ]),
   );
@@ -111,7 +114,7 @@ test("operations: a retry later costs 2 writes, its promotion 3", async () => {
   expect(counts.get("put #state")).toBe(5 * TASKS);
 });
 
-test("after retention the sweep leaves nothing but layout, workers, statistics and Beat", async () => {
+test("after retention the sweep leaves nothing but layout, lanes, workers, statistics and Beat", async () => {
   await using world = createWorld();
   const quick = defineQuickTask("quick");
   const app = await world.app([quick]);
@@ -123,7 +126,8 @@ test("after retention the sweep leaves nothing but layout, workers, statistics a
   await world.clock.advance(3 * 60_000);
   const { entries } = await listAll(world.store, prefixRange(""));
   const left = entries.filter(({ key }) => !isHeartbeatKey(key));
-  expect(left.map(({ key }) => key.split("/")[0])).toEqual(["beat", "meta", "stat", "worker"]);
+  const families = left.map(({ key }) => key.split("/")[0]);
+  expect(families).toEqual(["beat", "lane", "lane", "meta", "stat", "worker"]);
 });
 
 test("operations: an id that is used again after its task was removed is not swept by the old one", async () => {
@@ -150,6 +154,7 @@ test("operations: a unique task costs one write more to enqueue and one more to 
       ["put #spec", TASKS],
       ["put ready", TASKS],
       ["put unique", TASKS],
+      ["put lane", 1],
     ]),
   );
   expect(store.reads.filter((key) => key.startsWith("task/"))).toEqual([]);
