@@ -20,16 +20,22 @@ import {
 } from "../shop.ts";
 
 const LAST = 20;
+/** On etcd, `etask/bullmq` refuses jobs that would be kept forever. */
+const REMOVAL = {
+  removeOnComplete: { age: DELAY_MS / 1_000 },
+  removeOnFail: { age: DELAY_MS / 1_000 },
+};
 
 /** Fills one queue through BullMQ's API: that of `etask/bullmq` for a checkout, or BullMQ's own. */
 export async function fill(filling: Filling): Promise<Operations> {
-  const { bull, options } = await (filling.checkout ? openLayer : openBullMq)(filling);
+  const open = filling.checkout ? openLayer : openBullMq;
+  const { bull, options, defaultJobOptions = {} } = await open(filling);
   const jobs = filling.size * JOBS_PER_TASK;
   const share = (name: keyof typeof MIX) => Math.round(jobs * MIX[name]);
   const [failed, waiting, delayed] = [share("failed"), share("pending"), share("delayed")];
   const completed = jobs - failed - waiting - delayed;
 
-  const queue = new bull.Queue<Input>("mail", options);
+  const queue = new bull.Queue<Input>("mail", { ...options, defaultJobOptions });
   const run = async ({ data }: { readonly data: Input }) => handle(data);
   const worker = new bull.Worker("mail", run, { ...options, concurrency: 500 });
   let unfinished = 0;
@@ -73,13 +79,16 @@ function idsOf(jobs: readonly { readonly id?: string | undefined }[]): string[] 
 interface Api {
   readonly bull: typeof Layer;
   readonly options: object;
+  readonly defaultJobOptions?: object;
 }
 
 async function openLayer({ connection, checkout }: Filling): Promise<Api> {
   const load = (path: string) => import(pathToFileURL(`${checkout}/dist/${path}`).href);
   const { createApp }: typeof Etask = await load("index.js");
-  const app = await createApp({ store: String(connection.url), logger: false, beat: false });
-  return { bull: await load("bullmq/index.js"), options: { app } };
+  const store = String(connection.url);
+  const app = await createApp({ store, logger: false, beat: false });
+  const defaultJobOptions = store.startsWith("etcd:") ? REMOVAL : {};
+  return { bull: await load("bullmq/index.js"), options: { app }, defaultJobOptions };
 }
 
 async function openBullMq({ connection }: Filling): Promise<Api> {
