@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Refusal } from "../../scripts/setup.mjs";
-import type { Contender } from "./contender.ts";
+import type { Contender, ProgramCommand } from "./contender.ts";
 import { nodeProgram } from "./node-program.ts";
 
 /**
@@ -20,15 +20,15 @@ export function withBase<Each extends Contender>(
     throw new Refusal(`--base needs a built checkout. Run npm ci && npm run build in ${checkout}.`);
   }
   const { version } = JSON.parse(readFileSync(join(checkout, "package.json"), "utf8"));
-  const program = nodeProgram("etask");
-  const baseOf = (own: Each): Each => ({
+  const baseOf = (own: Each, program: ProgramCommand): Each => ({
     ...own,
     name: `${own.name}-base`,
     title: `${own.title} (base, ${version})`,
     program: { ...program, args: [...program.args, checkout] },
     checkout,
   });
-  return contenders.flatMap((each) =>
-    each.name.startsWith("etask-") ? [each, baseOf(each)] : [each],
-  );
+  return contenders.flatMap((each) => {
+    if (each.name === "bullmq-layer") return [each, baseOf(each, each.program)];
+    return each.name.startsWith("etask-") ? [each, baseOf(each, nodeProgram("etask"))] : [each];
+  });
 }

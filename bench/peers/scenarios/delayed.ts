@@ -1,4 +1,6 @@
+import { WARM_UP } from "../stage.ts";
 import { drainMs, makeBacklog, makeWholeBacklog } from "./backlog.ts";
+import { measureBulk } from "./bulk.ts";
 import type { Scenario } from "./scenario.ts";
 
 /** Long after the benchmark is over. */
@@ -8,11 +10,18 @@ const DELAY_MS = 6 * 3_600_000;
 export const delayed: Scenario = {
   name: "delayed",
   about:
-    "Tasks that are due in six hours are enqueued in bulk (filling); then, with these in the " +
-    "store, a backlog of due tasks is processed.",
+    "Tasks that are due in six hours are enqueued in bulk. With many of them in the store " +
+    "(filling), a backlog of due tasks is processed.",
   variants: (sizes) => {
     const { delayed: count, fillMsMax: fillMs, drain } = sizes;
     return [
+      {
+        key: "bulk-delayed",
+        title: "Enqueue, bulk, delayed",
+        forMs: WARM_UP.forMs + sizes.bulk.forMs,
+        side: true,
+        run: (stage) => measureBulk(stage, { ...sizes.bulk, dueAt: Date.now() + DELAY_MS }),
+      },
       {
         key: "delayed",
         title: `Process, with ${count.toLocaleString("en-US")} delayed tasks waiting`,
