@@ -8,7 +8,7 @@ import { type OrphanedTask, rescueOrphans } from "../../beat/orphaned-tasks.ts";
 import { findStrandedTasks } from "../../beat/stranded-tasks.ts";
 import type { Store } from "../../index.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
-import { NOTICE_MS } from "../../task/processes/index-fill.ts";
+import { FILL_DELAY_MS } from "../../task/processes/index-fill.ts";
 import { indexingStore } from "../../task/processes/indexing-store.ts";
 import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-upgrade.ts";
@@ -27,8 +27,9 @@ Examples:
 
 const UPGRADE_HELP = `
 Run it after you have upgraded etask in all processes; they can keep running. With layout 4, lists
-and bulk changes read an index instead of all tasks. The command waits ${NOTICE_MS / 1_000} s until all processes know
-of the layout, and then reads each task once. If it is interrupted, run it again.
+and bulk changes read an index instead of all tasks. The command waits ${FILL_DELAY_MS / 1_000} s
+until all processes know of the layout, and then reads each task once. If it is interrupted, run it
+again.
 
 Older releases cannot open the store afterwards, and there is no way back. The command refuses while
 a known worker, Beat or node is older. It cannot check producers, or Beats that do not lead.

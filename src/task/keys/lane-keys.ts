@@ -9,10 +9,9 @@
  * - Child tasks have lanes of their own, `{name}+`, which a list of top-level tasks leaves out.
  * - Successes that share an entry have `#{ULID}` in place of an id. If their names differ, the
  *   entry is in the lane `*`, and the directory has `*{name}` for each name.
- * - Pending tasks are only in the directory, since `ready/` lists them. Running ones are in `hand/`.
+ * - Pending tasks have only the directory, since `ready/` lists them. Running ones are in `hand/`.
  */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
-import type { TaskState } from "../records/state.ts";
 import { PREFIX } from "./families.ts";
 
 /** The latest time that a key can have. */
@@ -28,7 +27,7 @@ export const LANES_RANGE: KeyRange = prefixRange(PREFIX.lane);
 
 /** A lane, as the directory names it. */
 export interface Lane {
-  readonly state: TaskState;
+  readonly state: string;
   readonly queue: string;
   readonly name: string;
   readonly hasChildren: boolean;
@@ -37,7 +36,7 @@ export interface Lane {
 }
 
 /** `{state}/{queue}/{name}`, from which the keys of a lane are built. */
-export function laneOf(state: TaskState, queue: string, name: string, isChild = false): string {
+export function laneOf(state: string, queue: string, name: string, isChild = false): string {
   return `${state}/${queue}/${name}${isChild ? CHILDREN : ""}`;
 }
 
@@ -51,7 +50,7 @@ export function parseLaneKey(key: string): Lane | undefined {
   const [, state, queue, mixed, name, children] = LANE_KEY.exec(key) ?? [];
   if (!state || !queue || !name) return undefined;
   const prefix = `${PREFIX.by}${state}/${queue}/${mixed || name}${children}/`;
-  return { state: state as TaskState, queue, name, hasChildren: children !== "", prefix };
+  return { state, queue, name, hasChildren: children !== "", prefix };
 }
 
 const LANE_KEY = /^lane\/([a-z]+)\/([^/]+)\/(\*?)([^/+]+)(\+?)$/;
@@ -84,7 +83,7 @@ export function laneRange(
 }
 
 /** All entries of a state, or those of one queue. */
-export function byStateRange(state: TaskState, queue?: string): KeyRange {
+export function byStateRange(state: string, queue?: string): KeyRange {
   return prefixRange(`${PREFIX.by}${state}/${queue === undefined ? "" : `${queue}/`}`);
 }
 

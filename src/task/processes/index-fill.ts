@@ -26,7 +26,7 @@ import { LAYOUT_VALID_MS } from "./layout-monitor.ts";
 export const ALL_UNINDEXED: string = tasksRange("").start;
 
 /** Until processes know of the new layout, and the commits that they had begun are stored. */
-export const NOTICE_MS: number = LAYOUT_VALID_MS + 2_000;
+export const FILL_DELAY_MS: number = LAYOUT_VALID_MS + 2_000;
 
 /** Pages of tasks between two notes of the progress. Each note wakes all that watch `meta`. */
 const PAGES_PER_NOTE = 20;
@@ -47,7 +47,7 @@ export async function fillIndex(store: Store, { clock, onProgress }: FillDeps): 
     const meta = readMeta(entry);
     if (meta.unindexed === undefined) return;
     onProgress?.(tasks);
-    if (meta.unindexed === ALL_UNINDEXED) await clock.sleep(NOTICE_MS);
+    if (meta.unindexed === ALL_UNINDEXED) await clock.sleep(FILL_DELAY_MS);
     const filled = await fillFrom(store, meta.unindexed);
     tasks += filled.tasks;
     const writes = [put(META_KEY, encodeLayout(meta.schema, { ...meta, unindexed: filled.next }))];

@@ -57,9 +57,11 @@ class IndexingStore extends PassingStore {
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
+    const hasLanes = parts.some(namesLanes);
+    if (!hasLanes && parts.every(fits)) return this.below.commit(parts);
     const { writesIndex, isStale, error } = this.#layout;
     if (writesIndex) return this.#commitWithLanes(parts);
-    if (!isStale || error || !parts.some(reliesOnLayout)) return this.#send(parts, []);
+    if (!isStale || error || parts.every(checksLayout)) return this.#send(parts, []);
     return this.#checkLayout().then(() => this.commit(parts));
   }
 
@@ -113,30 +115,30 @@ class IndexingStore extends PassingStore {
     return Promise.all(lanes.map((lane) => this.below.commit([lanePart(lane)])));
   }
 
-  async #send(parts: readonly Part[], lanes: readonly string[]): Promise<PartResult[]> {
+  #send(parts: readonly Part[], lanes: readonly string[]): Promise<PartResult[]> {
     const { writesIndex } = this.#layout;
     const epoch = this.epochs?.current;
-    const isWhole = (part: Part) =>
-      (part.isMerged || part.writes.length <= PART_OPS_MAX) &&
-      (writesIndex || !part.writes.some(isEntryPut));
-    const fit = (part: Part) => (isWhole(part) ? part : withoutEntries(part));
-    const sent = parts.every(isWhole) ? parts : parts.map(fit);
-    const results =
-      lanes.length === 0
-        ? await this.below.commit(sent)
-        : (await this.below.commit([...sent, ...lanes.map(lanePart)])).slice(0, sent.length);
-    const isSettled = writesIndex
-      ? sent === parts && epoch === this.epochs?.current
-      : !this.#layout.writesIndex && !this.#layout.isStale;
-    // The parts are stored, so the caller must not get an error for what follows.
-    if (!isSettled) await this.#catchUp(parts, sent, results).catch(() => {});
-    return results;
+    const isWhole = writesIndex ? fits : fitsWithoutIndex;
+    const sent = parts.every(isWhole)
+      ? parts
+      : parts.map((part) => (isWhole(part) ? part : withoutEntries(part)));
+    const all = lanes.length === 0 ? sent : [...sent, ...lanes.map(lanePart)];
+    return this.below.commit(all).then((allResults) => {
+      const results = all === sent ? allResults : allResults.slice(0, sent.length);
+      const isSettled = writesIndex
+        ? sent === parts && epoch === this.epochs?.current
+        : !this.#layout.writesIndex && !this.#layout.isStale;
+      if (isSettled) return results;
+      // The parts are stored, so the caller must not get an error for what follows.
+      const answer = () => results;
+      return this.#catchUp(parts, sent, results).then(answer, answer);
+    });
   }
 
   /** Writes what the index still lacks of these parts. */
   async #catchUp(parts: readonly Part[], sent: readonly Part[], results: readonly PartResult[]) {
     const { writesIndex, isStale } = this.#layout;
-    if (!writesIndex && isStale && parts.some(reliesOnLayout)) await this.#checkLayout();
+    if (!writesIndex && isStale && !parts.every(checksLayout)) await this.#checkLayout();
     if (!this.#layout.writesIndex) return;
     await this.#putLanes(this.#unknownLanes(parts));
     const late = parts.flatMap((part, index) => {
@@ -179,10 +181,22 @@ export function lanePart(lane: string): Part {
   return { guards: [], writes: [put(laneKey(lane), EMPTY)] };
 }
 
-/** Whether a part has entries of the index, and does not check the layout itself. */
-function reliesOnLayout({ guards, writes }: Part): boolean {
-  const hasEntries = writes.some((write) => lanesOf(write).length > 0);
-  return hasEntries && !guards.some(({ key }) => key === META_KEY);
+function namesLanes({ writes }: Part): boolean {
+  for (const write of writes) if (lanesOf(write).length > 0) return true;
+  return false;
+}
+
+/** Whether the part applies only in the layout that its process knows; see `LayoutMonitor`. */
+function checksLayout({ guards }: Part): boolean {
+  return guards.some(({ key }) => key === META_KEY);
+}
+
+function fits({ isMerged, writes }: Pick<Part, "isMerged" | "writes">): boolean {
+  return isMerged || writes.length <= PART_OPS_MAX;
+}
+
+function fitsWithoutIndex(part: Part): boolean {
+  return fits(part) && !part.writes.some(isEntryPut);
 }
 
 function isEntryPut({ op, key }: Write): boolean {
@@ -192,6 +206,6 @@ function isEntryPut({ op, key }: Write): boolean {
 /** Deletions stay if they fit: a process that knows of an upgrade may have written the entry. */
 function withoutEntries(part: Part): Part {
   const writes = part.writes.filter((write) => !isEntryPut(write));
-  const fits = part.isMerged || writes.length <= PART_OPS_MAX;
-  return standInFor(part, fits ? writes : writes.filter(({ key }) => !isByKey(key)));
+  const kept = fits({ ...part, writes }) ? writes : writes.filter(({ key }) => !isByKey(key));
+  return standInFor(part, kept);
 }

@@ -57,7 +57,7 @@ export async function openIndex(listing: Listing): Promise<OpenIndex | undefined
 
 function mayMatch({ states, queues, names, roots }: Selection, lane: Lane): boolean {
   return (
-    (states?.includes(lane.state) ?? true) &&
+    (states?.some((state) => state === lane.state) ?? true) &&
     (queues?.includes(lane.queue) ?? true) &&
     (names?.includes(lane.name) ?? true) &&
     !(roots && lane.hasChildren)

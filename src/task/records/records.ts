@@ -75,7 +75,7 @@ export interface MetaRecord {
   readonly unused?: number;
   /** Since layout 3: a random text, from which the `seed` of each schedule's task is derived. */
   readonly salt?: string;
-  /** Until an upgrade has filled the index of tasks: the first key of the tasks that it may lack. */
+  /** While an upgrade fills the index of tasks: the first key of the tasks that it may lack. */
   readonly unindexed?: string | undefined;
 }
 
