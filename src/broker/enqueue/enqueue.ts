@@ -93,7 +93,7 @@ export function enqueuePart(
 ): Part {
   const key = taskKey(spec.id, "spec");
   const claim = claimAddition(spec, staleClaim);
-  const writes = [put(key, encoded), ...firstWrites(spec, encoded)];
+  const writes = [put(key, encoded)].concat(firstWrites(spec, encoded));
   // A step is part of accepted work, whose space is freed only after its workflow has ended.
   const guards = spec.parent || isAdmitted ? [keyAbsent(key)] : [keyAbsent(key), HAS_SPACE];
   const otherwise = [key];

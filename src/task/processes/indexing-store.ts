@@ -61,7 +61,7 @@ class IndexingStore extends PassingStore {
     if (!hasLanes && parts.every(fits)) return this.below.commit(parts);
     const { writesIndex, isStale, error } = this.#layout;
     if (writesIndex) return this.#commitWithLanes(parts);
-    if (!isStale || error || parts.every(checksLayout)) return this.#send(parts, []);
+    if (!isStale || error || parts.every(checksLayout)) return this.#send(parts);
     return this.#checkLayout().then(() => this.commit(parts));
   }
 
@@ -78,23 +78,19 @@ class IndexingStore extends PassingStore {
     return this.#lanesOfEpoch;
   }
 
+  readonly #isUnknown = (lane: string) => this.#lanes.get(lane) !== true;
+  readonly #needsLane = (write: Write) => lanesOf(write).some(this.#isUnknown);
+  readonly #needsLanes = ({ writes }: Part) => writes.some(this.#needsLane);
+
   /** The lanes of these parts that may be missing from the directory. */
   #unknownLanes(parts: readonly Part[]): string[] {
-    const lanes = this.#lanes;
-    const unknown: string[] = [];
-    for (const { writes } of parts) {
-      for (const write of writes) {
-        for (const lane of lanesOf(write)) {
-          if (lanes.get(lane) !== true && !unknown.includes(lane)) unknown.push(lane);
-        }
-      }
-    }
-    return unknown;
+    const lanes = new Set(parts.flatMap(({ writes }) => writes.flatMap(lanesOf)));
+    return [...lanes].filter(this.#isUnknown);
   }
 
   #commitWithLanes(parts: readonly Part[]): Promise<PartResult[]> {
+    if (!parts.some(this.#needsLanes)) return this.#send(parts);
     const unknown = this.#unknownLanes(parts);
-    if (unknown.length === 0) return this.#send(parts, unknown);
     const lanes = this.#lanes;
     const underWay = unknown.flatMap((lane) => lanes.get(lane) ?? []);
     if (underWay.length > 0) return Promise.all(underWay).then(() => this.commit(parts));
@@ -102,7 +98,7 @@ class IndexingStore extends PassingStore {
     const hasRoom = parts.length + unknown.length <= COMMIT_PARTS_MAX && bytes < TOGETHER_BYTES_MAX;
     const sent = hasRoom
       ? this.#send(parts, unknown)
-      : this.#putLanes(unknown).then(() => this.#send(parts, []));
+      : this.#putLanes(unknown).then(() => this.#send(parts));
     const noted = sent.then(
       () => unknown.map((lane) => lanes.set(lane, true)),
       () => unknown.map((lane) => lanes.delete(lane)),
@@ -115,14 +111,14 @@ class IndexingStore extends PassingStore {
     return Promise.all(lanes.map((lane) => this.below.commit([lanePart(lane)])));
   }
 
-  #send(parts: readonly Part[], lanes: readonly string[]): Promise<PartResult[]> {
+  #send(parts: readonly Part[], lanes?: readonly string[]): Promise<PartResult[]> {
     const { writesIndex } = this.#layout;
     const epoch = this.epochs?.current;
     const isWhole = writesIndex ? fits : fitsWithoutIndex;
     const sent = parts.every(isWhole)
       ? parts
       : parts.map((part) => (isWhole(part) ? part : withoutEntries(part)));
-    const all = lanes.length === 0 ? sent : [...sent, ...lanes.map(lanePart)];
+    const all = lanes ? [...sent, ...lanes.map(lanePart)] : sent;
     return this.below.commit(all).then((allResults) => {
       const results = all === sent ? allResults : allResults.slice(0, sent.length);
       const isSettled = writesIndex
@@ -159,7 +155,7 @@ class IndexingStore extends PassingStore {
     if (!this.#layout.writesIndex) {
       return { ...deposit, others: others.filter(({ key }) => !isByKey(key)) };
     }
-    const unknown = others.flatMap(lanesOf).filter((lane) => this.#lanes.get(lane) !== true);
+    const unknown = others.flatMap(lanesOf).filter(this.#isUnknown);
     for (const lane of unknown) this.#lookUp(lane);
     const lanes = unknown.map((lane) => ({ key: laneKey(lane), value: EMPTY }));
     return { ...deposit, others: [...others, ...lanes] };
@@ -182,8 +178,11 @@ export function lanePart(lane: string): Part {
 }
 
 function namesLanes({ writes }: Part): boolean {
-  for (const write of writes) if (lanesOf(write).length > 0) return true;
-  return false;
+  return writes.some(namesLane);
+}
+
+function namesLane(write: Write): boolean {
+  return lanesOf(write).length > 0;
 }
 
 /** Whether the part applies only in the layout that its process knows; see `LayoutMonitor`. */

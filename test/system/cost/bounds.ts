@@ -20,8 +20,8 @@ await              0        0           0      0        0      0      0        0
 sweep          0.015        0        5.23    161        0      0  0.016    0.165       0
 
              decoded  promises  allocated
-enqueue            0      20.2      21700
-enqueueMany        0       0.5      15400
+enqueue            0      19.1      20400
+enqueueMany        0       0.5      14600
 work            1.02        53      57000
 await              -         -       2500
 `;
