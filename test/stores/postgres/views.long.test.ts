@@ -144,6 +144,19 @@ describe.each(POSTGRES_VERSIONS)("PostgreSQL %i", (version) => {
     }
   });
 
+  test("the planner expects a task's state to cost one lookup, whatever the history", async () => {
+    await using db = await open();
+    for (let n = 0; n < 20; n += 1) await db.job.delayMany(Array(100).fill(n));
+    await db.sql("analyze");
+    const planOf = async (where: string) => {
+      const [row] = await db.sql(`explain (format json) select id from etask.tasks ${where}`);
+      return Object(row)["QUERY PLAN"][0].Plan;
+    };
+    // A high estimate makes the server compile the query, which takes a second.
+    const [all, failed] = [await planOf(""), await planOf("where state = 'failed'")];
+    expect((failed["Total Cost"] - all["Total Cost"]) / all["Plan Rows"]).toBeLessThan(15);
+  });
+
   test("an older view is replaced in place, once no transaction reads it", async () => {
     await using db = await open();
     await db.job.delay(1, { id: "a" });

@@ -9,6 +9,8 @@
  * - `offset 0` keeps a subquery from being inlined, which would parse a record for each column.
  * - Ids come from keys, so that a filter on an id applies before anything is parsed. The planner
  *   cannot turn an id back into a key, so the functions `task()` and `task_steps()` do that.
+ * - They do not use the index under `by/`. A branch for each state would have to be asked by every
+ *   query that names no state, and could not find a task by its id.
  */
 
 import { FUNCTION_SETTINGS } from "./common.ts";
@@ -27,7 +29,7 @@ import {
 const ID = "split_part(encode(substr(e.key, 6), 'escape'), '#', 1)";
 
 /** Version of the view `tasks`, in its comment. Its columns never change. */
-const TASKS_VERSION = 2;
+const TASKS_VERSION = 3;
 
 /** The views and their functions. `s` is the quoted schema. */
 export function viewsSql(s: string): string {
@@ -108,6 +110,10 @@ function tasksSql(s: string): string {
   const inboxEntries = `select key, value from ${s}.inbox i
   where not exists (select from ${s}.entries where key = i.key)
     and not exists (select from ${s}.inbox where key = i.key and refused_key < i.refused_key)`;
+  // In the subquery of each task, the planner would count this once per task. That makes it compile
+  // the query (JIT), which takes longer than running it.
+  const replacedStates = `(${replacedValues(s)} where g.key like '%#state') undurable(states)`;
+  const stored = valueAt(s, `'task/' || ${ID} || '#state'`, "undurable.states");
   return `
 create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   coalesce(state->>'queue', spec->>'queue') as queue,
@@ -134,10 +140,10 @@ create view ${s}.tasks as select ${ID} as id, spec->>'name' as name,
   ${payloadColumn("state->'result'")} as result,
   ${errorColumn("coalesce(state#>'{asleep,failing,error}', state->'error')")} as error,
   state->>'reason' as reason, e.key as store_key
-from (${durableEntries(s)}
+from ${replacedStates}, (${durableEntries(s)}
   union all ${inboxEntries}) e,
   lateral (select ${s}.parse_record(e.value) as spec, ${s}.parse_record(stored) as state, stored
-    from (select ${valueAt(s, `'task/' || ${ID} || '#state'`)} as stored offset 0) v offset 0) r
+    from (select ${stored} as stored offset 0) v offset 0) r
 where ${under("task")} and e.key like '%#spec';
 comment on view ${s}.tasks is 'etask ${TASKS_VERSION}';
 `;
@@ -243,10 +249,15 @@ function replacedEntries(s: string): string {
       and l.revision <= (select max(revision) from ${s}.log)`;
 }
 
+/** A query for the replaced entries `g` as one `jsonb` object, with their values in base64. */
+function replacedValues(s: string): string {
+  return `select jsonb_object_agg(encode(g.key, 'escape'), encode(g.value, 'base64'))
+      from (${replacedEntries(s)}) g`;
+}
+
 /** The durable value at a key, given as text. Replaced values are collected once for a query. */
-function valueAt(s: string, key: string): string {
+function valueAt(s: string, key: string, replaced = `(${replacedValues(s)})`): string {
   return `coalesce((select x.value from ${s}.entries x
     where x.key = convert_to(${key}, 'UTF8') and x.modified <= ${durableRevision(s)}),
-    decode((select jsonb_object_agg(encode(g.key, 'escape'), encode(g.value, 'base64'))
-      from (${replacedEntries(s)}) g) ->> (${key}), 'base64'))`;
+    decode(${replaced} ->> (${key}), 'base64'))`;
 }
