@@ -15,12 +15,14 @@ import { statementText } from "../broker/why/statement.ts";
 import type { Store } from "../store/store.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
-import { LAYOUT_MAX, readMeta, SEED_LAYOUT } from "../task/records/meta.ts";
+import type { Page } from "../task/read/page.ts";
+import { INDEX_LAYOUT, LAYOUT_MAX, readMeta, SEED_LAYOUT } from "../task/records/meta.ts";
+import type { MetaRecord } from "../task/records/records.ts";
 import { withCauses } from "./causes.ts";
 import { listenForRecords, recordFindings } from "./damaged-records.ts";
 import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
 import { checkEtcd } from "./etcd.ts";
-import { advise, error, type Finding, ok } from "./finding.ts";
+import { advise, error, type Finding, ok, warning } from "./finding.ts";
 import { checkPostgres } from "./postgres.ts";
 import { checkDisk, withoutEffectsOfNoWrites } from "./servers.ts";
 import { checkSharing } from "./sharing.ts";
@@ -33,7 +35,10 @@ import { checkWrittenAhead } from "./written-ahead.ts";
 const KEYS_MAX = 5_000;
 const LISTED_MAX = 1_000;
 
-type Lister<Item> = { list(page: { limit: number }): Promise<{ items: readonly Item[] }> };
+const SEED_GAIN = `With layout ${SEED_LAYOUT}, children, ticks and hooks keep their idempotency keys through a failover or restore`;
+const INDEX_GAIN = `With layout ${INDEX_LAYOUT}, lists and bulk changes by state, queue, name or time no longer read all tasks`;
+
+type Lister<Item> = { list(page: { limit: number }): Promise<Page<Item>> };
 
 /** What `doctor` needs of an app. */
 interface ExaminedApp {
@@ -74,10 +79,11 @@ export async function* examineWork(
 ): AsyncGenerator<Finding, void> {
   const store = app.checkedStore;
   const meta = await store.get(META_KEY);
-  yield layoutFinding(meta ? readMeta(meta).schema : 1);
+  const layout = meta ? readMeta(meta) : { schema: 1 };
   using records = listenForRecords();
   // Reading the first tasks reports the damaged ones.
-  const tasks = (await app.tasks.list({ limit: LISTED_MAX })).items.length;
+  const { items, cursor } = await app.tasks.list({ limit: LISTED_MAX });
+  yield layoutFinding(layout, cursor !== undefined);
   const work = await checkWork(store, () => clock.now(), options);
   const stranded = await checkStranded(store, clock.now());
   const unattended = await checkUnattended(store);
@@ -96,19 +102,28 @@ export async function* examineWork(
     yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
   yield* stranded;
-  yield recordFindings(records, tasks);
+  yield recordFindings(records, items.length);
 }
 
 /** The layout is the version of the store's format. Deploys keep an older one, which is fine. */
-function layoutFinding(layout: number): Finding {
-  const message = `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`;
-  if (layout >= SEED_LAYOUT) return ok("schema", message);
-  const details = [
-    `With layout ${SEED_LAYOUT}, children, ticks and hooks keep their idempotency keys through a failover or restore`,
-    "That layout needs this release in all processes, and rules out a rollback",
-  ];
-  const statement = { headline: message, details };
+function layoutFinding(
+  { schema, unindexed }: Pick<MetaRecord, "schema" | "unindexed">,
+  isLarge: boolean,
+): Finding {
   const plan = advise(undefined, "etask store upgrade --dry-run");
+  if (unindexed !== undefined) {
+    const headline = `the upgrade to layout ${schema} is still running, or was interrupted`;
+    const details = ["Until it is complete, lists and bulk changes read all tasks"];
+    return warning("upgrade-incomplete", { headline, details }, plan);
+  }
+  const message = `key layout version ${schema}; this etask reads up to version ${LAYOUT_MAX}`;
+  const gains = [
+    ...(schema < SEED_LAYOUT ? [SEED_GAIN] : []),
+    ...(schema < INDEX_LAYOUT && isLarge ? [INDEX_GAIN] : []),
+  ];
+  if (gains.length === 0) return ok("schema", message);
+  const price = "An upgrade needs this release in all processes, and rules out a rollback";
+  const statement = { headline: message, details: [...gains, price] };
   return { ...ok("schema", statementText(statement)), ...statement, ...plan };
 }
 

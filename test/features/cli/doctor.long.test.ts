@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
+import { ALL_UNINDEXED } from "../../../src/task/processes/index-fill.ts";
+import { encodeLayout } from "../../../src/task/records/meta.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
-import { useSecondLayout } from "../../support/first-layout.ts";
+import { useSecondLayout, useThirdLayout } from "../../support/first-layout.ts";
 import { jsonLines, makeSandbox } from "./command.ts";
 
 test("doctor: a new store is sound, and the code is 0", async () => {
@@ -35,6 +37,33 @@ test("doctor: advises the newest layout until the store has it", async () => {
   );
   await sandbox.etask("store", "upgrade");
   expect((await sandbox.etask("doctor")).stdout).not.toContain("store upgrade");
+});
+
+test("doctor: tells a store of layout 3 of the index once it is large", async () => {
+  await using sandbox = await makeSandbox();
+  await sandbox.within(({ store }) => useThirdLayout(store));
+  expect((await sandbox.etask("doctor")).stdout).not.toContain("store upgrade");
+  const items = Array.from({ length: 1_001 }, (_, input) => ({ input }));
+  await sandbox.within(({ tasks }) => tasks.enqueueMany("x", items, { in: "1d" }));
+  expect((await sandbox.etask("doctor")).stdout).toMatch(/layout 4, lists.*\s+etask store upgrade/);
+});
+
+test("doctor: reports an interrupted upgrade, and no key of the index", async () => {
+  await using sandbox = await makeSandbox();
+  const problems = async () =>
+    jsonLines((await sandbox.etask("doctor", "--json")).stdout).filter(
+      ({ level, check }) => level !== "ok" && check !== "beat" && check !== "workers",
+    );
+  await sandbox.within(async ({ store, tasks }) => {
+    await (await tasks.enqueue("x", undefined)).cancel();
+    const meta = encodeLayout(4, { createdAt: 0, unindexed: `${ALL_UNINDEXED}0` });
+    await store.commit([{ guards: [], writes: [put("meta", meta)] }]);
+  });
+  expect(await problems()).toMatchObject([
+    { level: "warning", code: "upgrade-incomplete", command: "etask store upgrade --dry-run" },
+  ]);
+  await sandbox.etask("store", "upgrade");
+  expect(await problems()).toEqual([]);
 });
 
 test("doctor: an error that needs somebody is code 1, each finding says what to do", async () => {
