@@ -154,11 +154,6 @@ export interface TaskQuery {
   readonly group?: string | undefined;
   readonly cursor?: string | undefined;
   /**
-   * For `recent`: the `top` of an earlier list, to show the current state of the same tasks,
-   * however many were added since.
-   */
-  readonly top?: string | undefined;
-  /**
    * The ids of an earlier page, to show what has become of the same tasks wherever they are listed
    * now. Removed ones are missing.
    */
@@ -172,19 +167,12 @@ export interface TaskList extends ShownMoment {
   readonly rows: readonly TaskRow[];
   /** The cursor of the next page; absent on the last one. */
   readonly cursor: string | undefined;
-  /** For `recent` without a tag: keeps the list in place, see {@link TaskQuery}. */
-  readonly top: string | undefined;
-  /** Number of tasks added since `top` or among those of `ids`, up to one page. */
+  /** How many tasks of the page are not among `ids`. */
   readonly newer: number;
   /** If false, few of many tasks match: continue the search with `cursor`. */
   readonly complete: boolean;
-  /** For a search: how many tasks were checked, and when the last of them was created. */
+  /** For a search: how many tasks were checked, and in `recent` the time that it has reached. */
   readonly looked?: { readonly count: number; readonly backTo: string | undefined } | undefined;
-  /**
-   * For `recent`: too many ids have no time, so the list has started over by id. It may repeat the
-   * tasks of its sorted pages.
-   */
-  readonly unsorted?: true | undefined;
   /** For a `text`: some inputs and error messages were not searched, for lack of their key. */
   readonly encrypted?: true | undefined;
 }

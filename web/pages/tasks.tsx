@@ -143,7 +143,7 @@ export function Tasks({
           )
         }
       >
-        {({ rows, cursor: next, complete, newer, looked, unsorted }) => (
+        {({ rows, cursor: next, complete, newer, looked }) => (
           <>
             {rows.length > 0 && (
               <TaskTable rows={rows} tab={tab} filter={asListed(filter, list.listedAt)}>
@@ -153,12 +153,6 @@ export function Tasks({
             {(tab === "running" || tab === "scheduled") && rows.some(isInProgress) && (
               <p class="faint">
                 Includes workflows in progress, which use no slot while they wait.
-              </p>
-            )}
-            {unsorted && (
-              <p class="faint">
-                Too many ids have no timestamp, so older tasks are sorted by id. Those of earlier
-                pages may appear again.
               </p>
             )}
             {!next && !complete && <p class="faint">Not all tasks have been searched.</p>}
@@ -177,7 +171,7 @@ export function Tasks({
           Encrypted inputs and error messages were not searched: this dashboard lacks their key.
         </p>
       )}
-      <Searching of={list} isByTime={tab === "recent"} />
+      <Searching of={list} />
       {list.answer?.looked && list.answer.rows.length === 0 && !list.isShort && (
         <p class="more">
           <button type="button" onClick={list.renew}>

@@ -137,10 +137,8 @@ function Names({
 /** How far a search has come, with the button that stops or continues it. */
 export function Searching({
   of: { answer, isShort, stopped, setStopped },
-  isByTime,
 }: {
   readonly of: StillTasks;
-  readonly isByTime: boolean;
 }) {
   if (!answer || !isShort) return null;
   const { count = 0, backTo } = answer.looked ?? {};
@@ -148,9 +146,9 @@ export function Searching({
     <p class="note searching">
       <span role="status">
         {stopped ?? "Searching…"} {answer.rows.length} found in {tasksText(count)} so far
-        {isByTime && backTo && !answer.unsorted && (
+        {backTo && (
           <>
-            , the oldest created <Ago at={backTo} />
+            , back to <Ago at={backTo} />
           </>
         )}
         .

@@ -131,9 +131,7 @@ export function useStillTasks(query: TaskQuery & { readonly limit: number }): St
 
 function extended(page: TaskList, next: TaskList): TaskList {
   const rows = new Map([...page.rows, ...next.rows].map((row) => [row.id, row]));
-  // An unsorted search has started over.
-  const before = page.unsorted === next.unsorted ? page.looked?.count : 0;
-  const count = (before ?? 0) + (next.looked?.count ?? 0);
+  const count = (page.looked?.count ?? 0) + (next.looked?.count ?? 0);
   return {
     ...page,
     ...next,
@@ -151,11 +149,11 @@ function idsOf({ rows }: Pick<TaskList, "rows">): readonly string[] {
 
 function heldPage(page: TaskList, { answer: now, ids }: Shown<TaskList>): StillPage {
   if (!now) return page;
-  const { rows, cursor, complete, looked, unsorted, encrypted } = page;
+  const { rows, cursor, complete, looked, encrypted } = page;
   const asked = new Set(ids);
   const found = new Map(now.rows.map((row) => [row.id, row]));
   return {
-    ...{ ...now, cursor, complete, looked, unsorted, encrypted },
+    ...{ ...now, cursor, complete, looked, encrypted },
     rows: rows.map((row) => {
       const lost = asked.has(row.id) ? ("removed" as const) : row.state;
       // A worker may add tags, which would make the row taller.

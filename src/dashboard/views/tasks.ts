@@ -2,9 +2,8 @@
  * The dashboard's list of tasks, with its tabs, filters and text search. Each tab reads its own
  * index, so a page costs the same however many tasks there are.
  *
- * Two parameters keep rows from jumping during live updates. `top` is a cursor that pins the first
- * row of the tab `recent`, and `ids` names the exact rows to refresh. In both cases, `newer` in the
- * response counts the new tasks that are not shown.
+ * During live updates, `ids` names the rows to refresh, which keeps them from jumping. `newer` in
+ * the response then counts the tasks that are not shown.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -17,13 +16,8 @@ import type { TaskList, TaskTab } from "../../client/contract.ts";
 import type { DeadLetter, TaskFilter, TaskView } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { requireId } from "../../task/keys/names.ts";
-import {
-  cursorFrom,
-  matchOf,
-  type Query,
-  selectionOf,
-  type TaskOrder,
-} from "../../task/query/query.ts";
+import type { Selection } from "../../task/query/filter.ts";
+import { matchOf, type Query, selectionOf, type TaskOrder } from "../../task/query/query.ts";
 import { type Found, isOpenWorkflow, searchTasks } from "../../task/query/search.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { viewOf } from "../../task/read/view.ts";
@@ -37,8 +31,8 @@ import { momentOf, type View, type ViewDeps } from "./view.ts";
 const LIMIT_DEFAULT = 50;
 const LIMIT_MAX = 200;
 
-/** With `partial`, a group of errors has more tasks than its pages reach. */
-type TabPage = Pick<Found, "items" | "cursor"> & Partial<Found> & { readonly partial?: true };
+/** `isCut`: a group of errors may have failures beyond those that are grouped. */
+type TabPage = Pick<Found, "items" | "cursor"> & Partial<Found> & { readonly isCut?: boolean };
 
 interface PageRequest {
   readonly limit: number;
@@ -59,13 +53,13 @@ export const TASKS: View = {
     const request = { limit, cursor: param("cursor"), text: param("text") };
     const ids = requireIds(query.getAll("ids"));
     const isPlainFirstPage = !request.text && !request.cursor;
-    const canPinTop = tab === "recent" && !query.has("tag");
-    const top = canPinTop && isPlainFirstPage ? param("top") : undefined;
-    const { page, tasks, newer } =
-      ids.length > 0
-        ? await refreshRows(deps, tab, request, ids)
-        : await listFrom(deps, tab, request, top);
+    // The client already has the rows of its search, so that is not repeated.
+    const page: TabPage =
+      request.text && ids.length > 0
+        ? { items: [], cursor: undefined }
+        : await listTab(deps, tab, request);
     const { items, cursor } = page;
+    const tasks = ids.length > 0 ? await refreshRows(deps, items, ids) : items;
     // A filter that matches few tasks may stop early, with a short page and a cursor.
     const hasStoppedEarly = cursor !== undefined && items.length < limit;
     const awaited = tab === "workflows" ? await stepsAwaited(deps, tasks) : undefined;
@@ -76,9 +70,8 @@ export const TASKS: View = {
       }),
       cursor,
       // If the page is less than half full, the client is told to continue the search.
-      complete: cursor === undefined ? !page.partial : items.length >= limit / 2,
-      top: canPinTop && items[0] ? cursorFrom(items[0]) : undefined,
-      newer,
+      complete: cursor === undefined ? !page.isCut : items.length >= limit / 2,
+      newer: ids.length > 0 ? countNewAmong(items, ids, limit) : 0,
       // How many tasks were checked, and how far back.
       looked: !isPlainFirstPage || hasStoppedEarly ? page.looked : undefined,
       encrypted: page.encrypted,
@@ -87,33 +80,14 @@ export const TASKS: View = {
   },
 };
 
-/** Lists a page. With `top`, it begins there, and the tasks that have come since are counted. */
-async function listFrom(deps: ViewDeps, tab: TaskTab, request: PageRequest, top?: string) {
-  const page = await listTab(deps, tab, top ? { ...request, cursor: top } : request);
-  const [first] = page.items;
-  if (!top || !first) return { page, tasks: page.items, newer: 0 };
-  const { items: latest } = await listTab(deps, tab, request);
-  const index = latest.findIndex(({ id }) => id === first.id);
-  return { page, tasks: page.items, newer: index === -1 ? latest.length : index };
-}
-
-/** Returns the tasks with these `ids`, in order, and counts the others on the tab's page. */
-async function refreshRows(
-  deps: ViewDeps,
-  tab: TaskTab,
-  request: PageRequest,
-  ids: readonly string[],
-) {
-  // The client already has the rows of its search, so that is not repeated.
-  const page: TabPage = request.text
-    ? { items: [], cursor: undefined }
-    : await listTab(deps, tab, request);
-  const listed = new Map(page.items.map((task) => [task.id, task]));
+/** Returns the tasks with these `ids`, in order. Those that `items` lacks are read. */
+async function refreshRows(deps: ViewDeps, items: readonly TaskView[], ids: readonly string[]) {
+  const listed = new Map(items.map((task) => [task.id, task]));
   const tasks = await readBounded(deps.store, ids, async (id, store) => {
     const stored = listed.has(id) ? undefined : await readOutline(store, id);
     return listed.get(id) ?? (stored ? viewOf(stored) : []);
   });
-  return { page, tasks: tasks.flat(), newer: countNewAmong(page.items, ids, request.limit) };
+  return tasks.flat();
 }
 
 function requireIds(ids: readonly string[]): readonly string[] {
@@ -165,9 +139,11 @@ function listTab(deps: ViewDeps, tab: TaskTab, request: PageRequest): Promise<Ta
     (tab !== "failed" || isWithin(range, view.finishedAt));
   const selection = selectionOf(filterOf(deps), clock.now(), isInTab);
   if ((tab === "failed" || tab === "scheduled") && query.has("group"))
-    return listErrorGroup(deps, tab, request, range, selection.fits);
+    return listErrorGroup(deps, tab, request, range, selection);
   const order = inTab ? "latest" : ORDERS[tab];
-  return searchTasks({ store, clock, order, ...selection, ...request, redact, skipsChildren });
+  const roots = selection.roots || skipsChildren;
+  const search = { ...selection, ...request, roots, skipsChildren };
+  return searchTasks({ store, clock, order, ...search, redact });
 }
 
 function filterOf({ query, payloads }: ViewDeps): TaskFilter {
@@ -188,7 +164,7 @@ async function listErrorGroup(
   tab: "failed" | "scheduled",
   { cursor, limit, text = "" }: PageRequest,
   range: RangeMs,
-  fits: Query["fits"],
+  { fits, queues, names }: Selection,
 ): Promise<TabPage> {
   const { letters: failures, complete } = await (tab === "failed"
     ? readFailures(deps.store)
@@ -201,6 +177,9 @@ async function listErrorGroup(
   );
   const positionOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
   const positions = (group?.failures ?? [])
+    .filter(
+      ({ queue, name }) => (queues?.includes(queue) ?? true) && (names?.includes(name) ?? true),
+    )
     .map((failure) => ({ id: failure.id, position: positionOf(failure) }))
     .filter(({ position }) => cursor === undefined || position < cursor)
     .toSorted((a, b) => (a.position < b.position ? 1 : -1));
@@ -211,7 +190,7 @@ async function listErrorGroup(
   });
   const tasks = read.filter((task) => task !== undefined);
   const next = positions.length > limit ? page.at(-1)?.position : undefined;
-  return { items: tasks, cursor: next, ...(!complete && { partial: true }) };
+  return { items: tasks, cursor: next, isCut: !complete };
 }
 
 /** How many levels of nested steps `stepsAwaited` follows. */

@@ -162,7 +162,7 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
  * Asks the index of tasks once for all pages. Otherwise each page finds its own tasks, which suits
  * a prefix, because that may have far fewer tasks than the index would read.
  */
-async function candidatesOf(query: Query): Promise<CollectedIds | undefined> {
+export async function candidatesOf(query: Query): Promise<CollectedIds | undefined> {
   const { order, tag, prefix, limit } = query;
   if (order !== "id" || tag !== undefined || prefix !== "" || !isNarrowed(query)) return undefined;
   try {

@@ -12,10 +12,12 @@
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
+import { PastStore } from "../../store/past-store.ts";
 import { afterKey, inRange, type KeyRange, overlap, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
+import { HistoryLostError } from "../../store/store-errors.ts";
 import { PREFIX } from "../keys/families.ts";
-import { dueRange, idOfDueKey, mayHaveSteps } from "../keys/keyspace.ts";
+import { dueRange, mayHaveSteps } from "../keys/keyspace.ts";
 import { readyRange, upperShardsRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
@@ -24,7 +26,9 @@ import { readOr, readTask, type StoredTask } from "../read/task-reader.ts";
 import { hasSteps } from "../records/current.ts";
 import { decodeDue, decodeReady } from "../records/decode.ts";
 import { isFinal } from "../records/state.ts";
+import { tasksInQueue } from "./lanes.ts";
 import {
+  type CollectedIds,
   inTimeOrder,
   type Listed,
   type Listing,
@@ -33,6 +37,7 @@ import {
   type Slices,
   unlessLarge,
 } from "./listing.ts";
+import { dueId, scheduledIds } from "./scheduled.ts";
 
 /** The prefix of a cursor into the in-flight lists. It does not refer to keys under `held/`. */
 const IN_FLIGHT_CURSOR = PREFIX.held;
@@ -46,12 +51,13 @@ type Candidates = AsyncGenerator<{ listed: readonly Listed[]; cursor: string; ke
 
 /** Lists running tasks, beginning with the one that has run longest. */
 export async function* longestRunningFirst(listing: Listing): Slices {
-  const { store, queue, cursor } = listing;
+  const { store, queue, queues, cursor } = listing;
   const scanCursor = cursor?.startsWith(IN_FLIGHT_CURSOR) ? cursor : undefined;
   if (scanCursor === undefined) {
     const revision = await currentRevision(store);
     const { tasks, complete } = await listRunning(store, queue === undefined ? {} : { queue });
-    const positions = tasks.map(({ id, takenAt }) => ({ id, ms: takenAt?.getTime() ?? 0 }));
+    const wanted = tasks.filter((task) => queues?.includes(task.queue) ?? true);
+    const positions = wanted.map(({ id, takenAt }) => ({ id, ms: takenAt?.getTime() ?? 0 }));
     const listed = inTimeOrder(positions, cursor, 1);
     if (complete) {
       yield { listed, cursor: undefined, revision, keys: 0 };
@@ -59,7 +65,7 @@ export async function* longestRunningFirst(listing: Listing): Slices {
     }
   }
   const isRunning = ({ state }: StoredTask) => state?.state === "running";
-  yield* readWanted(listing, inFlightCandidates(store, scanCursor), isRunning);
+  yield* readWanted(listing, inFlightCandidates(listing, scanCursor), isRunning);
 }
 
 /** Whether a task is a top-level workflow that has begun and not ended. */
@@ -69,10 +75,25 @@ export function isOpenWorkflow({ spec, state }: StoredTask): boolean {
 
 /** Workflows in progress, the oldest first. */
 export function oldestWorkflowFirst(listing: Listing): Slices {
-  const { store, cursor } = listing;
+  const { cursor } = listing;
   const scanCursor = /^(held|ready|due)\//.test(cursor ?? "") ? cursor : undefined;
-  const slices = readWanted(listing, possibleWorkflows(store, scanCursor), isOpenWorkflow);
+  const candidates = possibleWorkflows({ ...listing, roots: true }, scanCursor);
+  const slices = readWanted(listing, candidates, isOpenWorkflow);
   return scanCursor === undefined ? sortedIfFew(slices, cursor) : slices;
+}
+
+/** The tasks that may be workflows in progress, children too. One revision has each in one place. */
+export async function collectWorkflows(listing: Listing): Promise<CollectedIds | undefined> {
+  const revision = await currentRevision(listing.store);
+  const store = new PastStore(listing.store, async () => revision);
+  try {
+    const batches = await Array.fromAsync(possibleWorkflows({ ...listing, store }));
+    const ids = new Set(batches.flatMap(({ listed }) => listed.map(({ id }) => id)));
+    return { ids: [...ids].sort(), revision };
+  } catch (error) {
+    if (error instanceof HistoryLostError) return undefined;
+    throw error;
+  }
 }
 
 /** Collects the slices and sorts their tasks by age. If they are too many, passes them on. */
@@ -120,19 +141,25 @@ async function* readWanted(
 }
 
 /** Candidates for workflows in progress, which are running, queued to continue, or asleep. */
-async function* possibleWorkflows(store: Store, after = IN_FLIGHT_CURSOR): Candidates {
-  if (after.startsWith(IN_FLIGHT_CURSOR)) yield* inFlightCandidates(store, after);
-  if (!inRange(ALL_DUE, after)) yield* readyWithSteps(store, rangeAfter(readyRange(), after));
-  yield* entriesIn(store, rangeAfter(ALL_DUE, after), (entry) => {
+async function* possibleWorkflows(listing: Listing, after = IN_FLIGHT_CURSOR): Candidates {
+  if (after.startsWith(IN_FLIGHT_CURSOR)) yield* inFlightCandidates(listing, after);
+  if (!inRange(ALL_DUE, after)) yield* readyWithSteps(listing, rangeAfter(readyRange(), after));
+  const ids = await scheduledIds(listing);
+  if (ids?.size === 0) return;
+  yield* entriesIn(listing.store, rangeAfter(ALL_DUE, after), (entry) => {
     // A workflow's key has a marker (`compat-levels.ts`). If the entry has a copy of the spec, its
     // task has not begun yet, and so cannot be asleep.
     const mayBeAsleep = mayHaveSteps(entry.key) && !readOr(entry, decodeDue)?.spec;
-    return mayBeAsleep ? idOfDueKey(entry.key) : undefined;
+    return mayBeAsleep ? dueId(listing, entry, ids) : undefined;
   });
 }
 
-async function* inFlightCandidates(store: Store, after = IN_FLIGHT_CURSOR): Candidates {
-  const ids = (await listInFlightIds(store)).filter((id) => IN_FLIGHT_CURSOR + id > after).sort();
+async function* inFlightCandidates(
+  { store, queues }: Listing,
+  after = IN_FLIGHT_CURSOR,
+): Candidates {
+  const inFlight = await listInFlightIds(store, queues);
+  const ids = inFlight.filter((id) => IN_FLIGHT_CURSOR + id > after).sort();
   for (let at = 0; at < ids.length; at += PAGE_SIZE) {
     const listed = ids
       .slice(at, at + PAGE_SIZE)
@@ -142,21 +169,22 @@ async function* inFlightCandidates(store: Store, after = IN_FLIGHT_CURSOR): Cand
 }
 
 /**
- * The queued top-level tasks that have steps. These have shards of their own, after those of plain
- * tasks. So this finds each queue by its first key, and jumps over the plain shards.
+ * The queued tasks that have steps. These have shards of their own, after those of plain tasks.
+ * So this finds each queue by its first key, and jumps over the plain shards.
  */
-async function* readyWithSteps(store: Store, { start, end }: KeyRange): Candidates {
+async function* readyWithSteps(listing: Listing, { start, end }: KeyRange): Candidates {
+  const { store, queues } = listing;
   for (let from = start; ;) {
     const [first] = (await store.range({ start: from, end }, { limit: 1, keysOnly: true })).entries;
     if (!first) return;
     const queue = first.key.split("/")[1] ?? "";
     const afterPlainShards = { ...readyRange(queue), start: upperShardsRange(queue).start };
     const range = overlap({ start: from, end }, afterPlainShards);
-    yield* entriesIn(store, range, (entry) => {
-      const ready = readOr(entry, decodeReady);
-      return hasSteps(ready) && !ready.parent ? ready.id : undefined;
-    });
     from = range.end;
+    if (queues && !queues.includes(queue)) continue;
+    yield* entriesIn(store, range, (entry) =>
+      hasSteps(readOr(entry, decodeReady)) ? tasksInQueue(listing, entry)[0]?.id : undefined,
+    );
   }
 }
 

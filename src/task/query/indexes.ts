@@ -14,17 +14,21 @@ import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry, RangeOptions } from "../../store/store.ts";
 import { idOfTagEntry } from "../indexes/tag-index.ts";
-import { dueRange, failedRange, idOfDueKey } from "../keys/keyspace.ts";
+import { PREFIX } from "../keys/families.ts";
+import { dueRange, failedRange } from "../keys/keyspace.ts";
 import { allSubqueuesRange } from "../keys/limit-keys.ts";
 import { readyOrder, readyRange, shardsOf } from "../keys/ready-keys.ts";
 import { isTagPosition, tagPrefix } from "../keys/tag-keys.ts";
-import { readOr } from "../read/task-reader.ts";
-import { decodeReady } from "../records/decode.ts";
+import { currentRevision } from "../read/current-revision.ts";
 import { deadLetterIn } from "./dead-letter.ts";
 import { longestRunningFirst, oldestWorkflowFirst } from "./in-progress.ts";
+import { isNarrowed, slicesAfter } from "./indexed-ids.ts";
+import { openIndex, tasksInQueue } from "./lanes.ts";
 import { type Listing, listedAt, type Slices, wrongCursor } from "./listing.ts";
+import { dueId, inDueOrder, scheduledIds } from "./scheduled.ts";
 
-const KEYS_ONLY = { keysOnly: true };
+/** The entries that are read from each shard at once, if a filter tests their values. */
+const TESTED_PER_SHARD = 200;
 
 /** The orders that these indexes give. */
 export type StateOrder = "ready" | "waiting" | "scheduled" | "running" | "workflows" | "letters";
@@ -32,12 +36,11 @@ export type StateOrder = "ready" | "waiting" | "scheduled" | "running" | "workfl
 /** The indexes, by their orders. */
 export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Slices>> = {
   /** Pending tasks as they are stored: by queue and shard, then by priority and age. */
-  ready: (listing) => inKeyOrder(listing, readyRange(listing.queue), readyId),
+  ready: inQueueOrder,
   /** Pending tasks in the order in which workers would take them. */
   waiting: nextTakenFirst,
   /** Scheduled tasks, beginning with the one that is due next. */
-  scheduled: (listing) =>
-    inKeyOrder(listing, dueRange(INSTANT_MS_MAX), ({ key }) => idOfDueKey(key), KEYS_ONLY),
+  scheduled: nextDueFirst,
   running: longestRunningFirst,
   workflows: oldestWorkflowFirst,
   /** Failed tasks as their dead letters are stored: by queue, the oldest failure first. */
@@ -54,8 +57,32 @@ function idIfMatching({ matches }: Listing, entry: Entry): string | undefined {
   return isMatch ? deadLetter.id : undefined;
 }
 
-function readyId(entry: Entry): string | undefined {
-  return readOr(entry, decodeReady)?.id;
+/** The task of an entry under `ready/`, if it may match. */
+function readyId(listing: Listing, entry: Entry): string | undefined {
+  const isInQueue = listing.queues?.includes(entry.key.split("/")[1] ?? "") ?? true;
+  return isInQueue ? tasksInQueue(listing, entry)[0]?.id : undefined;
+}
+
+/** Reads from the first to the last of the queues in which a matching task can wait. */
+async function* inQueueOrder(listing: Listing): Slices {
+  const index = listing.names && (await openIndex({ ...listing, states: ["pending"] }));
+  if (index?.pendingIn.length === 0) return yield* slicesAfter({ ...index, ids: [] });
+  const starts = (index?.pendingIn ?? listing.queues)?.map((queue) => readyRange(queue).start);
+  const [start = PREFIX.ready, ...others] = starts?.sort() ?? [];
+  const range = { start, end: prefixEnd(others.at(-1) ?? start) };
+  yield* inKeyOrder(listing, range, (entry) => readyId(listing, entry));
+}
+
+/** Tasks that fit on one page are read and sorted, which saves the scan of `due/`. */
+async function* nextDueFirst(listing: Listing): Slices {
+  const ids = await scheduledIds(listing);
+  if (ids && ids.size <= listing.limit) {
+    const revision = await currentRevision(listing.store);
+    return yield { listed: await inDueOrder(listing, ids), cursor: undefined, revision, keys: 0 };
+  }
+  const keysOnly = ids !== undefined || !isNarrowed(listing);
+  const idOf = (entry: Entry) => dueId(listing, entry, ids);
+  yield* inKeyOrder(listing, dueRange(INSTANT_MS_MAX), idOf, { keysOnly });
 }
 
 /**
@@ -110,24 +137,28 @@ async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;
   if (queue === undefined) return yield* STATE_INDEXES.ready(listing);
   const subqueues = allSubqueuesRange(queue);
+  const keysOnly = listing.names === undefined && listing.sinceMs === 0;
+  const options = { limit: keysOnly ? limit + 1 : TESTED_PER_SHARD, keysOnly };
   let { cursor } = listing;
   while (cursor === undefined || !inRange(subqueues, cursor)) {
     const pages = await mapConcurrent(shardsOf(queue), ({ prefix }) => {
       const start = cursor === undefined ? prefix : afterKey(prefix + cursor);
       const range = { start, end: prefixEnd(prefix) };
-      return new PageReader(store).range(range, { limit: limit + 1, keysOnly: true });
+      return new PageReader(store).range(range, options);
     });
     const all = pages.flatMap(({ entries }) => entries);
-    const first = all
-      .sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1))
-      .slice(0, limit);
-    const found = await mapConcurrent(first, async ({ key }) => {
-      const entry = await store.get(key);
-      const id = entry && readyId(entry);
-      return id === undefined ? [] : [{ id, cursor: readyOrder(key) }];
+    // The order is known only as far as every shard has been read.
+    const ends = new Set(pages.map(({ entries, more }) => more && entries.at(-1)));
+    all.sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1));
+    const known = all.findIndex((entry) => ends.has(entry)) + 1 || Number.POSITIVE_INFINITY;
+    const count = keysOnly ? Math.min(known, limit) : known;
+    const found = await mapConcurrent(all.slice(0, count), async (listed) => {
+      const entry = keysOnly ? await store.get(listed.key) : listed;
+      const id = entry && readyId(listing, entry);
+      return id === undefined ? [] : [{ id, cursor: readyOrder(listed.key) }];
     });
     const listed = found.flat();
-    const last = all.length > limit ? first.at(-1) : undefined;
+    const last = count === known || count < all.length ? all[count - 1] : undefined;
     if (last) {
       cursor = readyOrder(last.key);
     } else {
@@ -137,5 +168,5 @@ async function* nextTakenFirst(listing: Listing): Slices {
     yield { listed, cursor, revision: pages[0]?.revision ?? 0, keys: all.length };
     if (cursor === undefined) return;
   }
-  yield* inKeyOrder({ ...listing, cursor }, subqueues, readyId);
+  yield* inKeyOrder({ ...listing, cursor }, subqueues, (entry) => readyId(listing, entry));
 }

@@ -19,7 +19,7 @@ export interface Listing extends Selection {
   readonly limit: number;
   /** Where the previous page ended. */
   readonly cursor: string | undefined;
-  /** Called with the number of tasks that the index has ruled out without calling the filter. */
+  /** Called with the number of tasks that the index has checked and left out. */
   readonly onSkipped?: (count: number) => void;
   /** The filter refuses child tasks, and the index may skip the ids below a large workflow. */
   readonly skipsChildren?: boolean;

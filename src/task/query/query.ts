@@ -30,14 +30,13 @@ import { latestFirst } from "./unindexed/latest.ts";
 import { newestFailureFirst } from "./unindexed/newest-failures.ts";
 
 export { selectionOf } from "./filter.ts";
-export { cursorFrom } from "./unindexed/latest.ts";
 export type { Listed };
 
 /** compat(data): the orders that need the index of tasks, for a store of an older layout. */
 const UNINDEXED = { id: unindexedById, latest: latestFirst, failed: newestFailureFirst };
 
 /** Reading one task by itself costs about as much as this many keys in a range. */
-const KEYS_PER_READ = 20;
+export const KEYS_PER_READ = 20;
 /** The smallest batch of tasks that is checked at once. A page with more space checks more. */
 const CHECKED_MIN = 16;
 /** For this long, {@link queryUntilFull} renews its budget of reads. */

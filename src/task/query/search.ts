@@ -9,7 +9,7 @@ import type { Store } from "../../store/store.ts";
 import type { Page } from "../read/page.ts";
 import type { TaskView } from "../read/view.ts";
 import { type Listed, positionIn } from "./listing.ts";
-import { matchOf, type Query, queryIndex, queryTasks } from "./query.ts";
+import { matchOf, type Query, queryIndex } from "./query.ts";
 
 export { isOpenWorkflow } from "./in-progress.ts";
 
@@ -40,35 +40,28 @@ export function searchTasks(search: Search): Promise<Found> {
 
 /** A step without a text: one page of the query, and the number of tasks checked for it. */
 async function searchByFilter(query: Query): Promise<Found> {
-  const createdAt = new Map<string, number>();
-  let skipped = 0;
-  const page = await queryTasks({
-    ...query,
-    fits: (task, view) => {
-      createdAt.set(task.id, task.spec.createdAt);
-      return query.fits(task, view);
-    },
-    onSkipped: (count) => {
-      skipped += count;
-    },
+  let count = 0;
+  const onSkipped = (skipped: number) => {
+    count += skipped;
+  };
+  const page = await queryIndex({ ...query, onSkipped }, (listed, store) => {
+    count += 1;
+    return matchOf({ store, fits: query.fits }, listed);
   });
-  // A page of the order `latest` covers the period between its two cursors. It also reads tasks
-  // outside that period, which other steps count.
-  const [since, until] = [page.cursor, query.cursor].map((cursor) =>
-    query.order === "latest" && !query.tag ? positionIn(cursor)?.ms : undefined,
-  );
-  const inPeriod = [...createdAt.values()].filter(
-    (ms) => ms >= (since ?? 0) && ms <= (until ?? ms),
-  );
-  const backTo = since === undefined ? undefined : new Date(since).toISOString();
-  return { ...page, looked: { count: inPeriod.length + skipped, backTo } };
+  return { ...page, looked: lookedAt(query, count, page.cursor) };
+}
+
+/** A cursor of the order `latest` begins with the time that the list has reached. */
+function lookedAt({ order, tag }: Query, count: number, cursor: string | undefined) {
+  const position = order === "latest" && !tag ? positionIn(cursor) : undefined;
+  return { count, backTo: position && new Date(position.ms).toISOString() };
 }
 
 /** A step with a text: scans matching tasks until the page is full or it has checked enough. */
 async function searchByText(search: Search): Promise<Found> {
   const containsText = textMatcher(search);
   const items: TaskView[] = [];
-  let [cursor, count, backTo] = [search.cursor, 0, undefined as string | undefined];
+  let [cursor, count] = [search.cursor, 0];
   let encrypted: true | undefined;
   const withCursor = async (listed: Listed, store: Store) => {
     const task = await matchOf({ store, fits: search.fits }, listed);
@@ -80,16 +73,16 @@ async function searchByText(search: Search): Promise<Found> {
       encrypted ??= task.encrypted;
       if (containsText(task)) {
         if (items.length === search.limit) {
-          return { items, cursor, revision: page.revision, encrypted, looked: { count, backTo } };
+          return { ...page, items, cursor, encrypted, looked: lookedAt(search, count, cursor) };
         }
         items.push(task);
       }
-      [cursor, count, backTo] = [after, count + 1, task.createdAt.toISOString()];
+      [cursor, count] = [after, count + 1];
     }
     cursor = page.cursor;
     // A short page means that the query has used up its own budget of reads or bytes.
     if (cursor === undefined || page.items.length < PAGE_SIZE || count >= SCANNED_MAX) {
-      return { ...page, items, encrypted, looked: { count, backTo } };
+      return { ...page, items, encrypted, looked: lookedAt(search, count, cursor) };
     }
   }
 }

@@ -75,13 +75,13 @@ test("dashboard: a list that is held shows the same tasks as they change, and ho
   await using served = await serveDashboard([double]);
   const client = createClient({ url: served.url });
   await double.delayMany([1, 2, 3]);
-  const { rows, top } = await client.get("tasks");
-  await double.delayMany([4, 5]);
+  const { rows } = await client.get("tasks");
   await served.app.createWorker().start();
-  const held = () => client.get("tasks", { top });
+  const held = () => client.get("tasks", { ids: rows.map(({ id }) => id) });
   await expect
     .poll(async () => (await held()).rows.map(({ state }) => state))
     .toEqual([...["succeeded", "succeeded", "succeeded"]]);
+  for (const handle of await double.delayMany([4, 5])) await handle.settle();
   const later = await held();
   expect(later.rows.map(({ id }) => id)).toEqual(rows.map(({ id }) => id));
   expect(later.newer).toBe(2);
@@ -238,9 +238,7 @@ test("dashboard: a kind of which there are few is found among many", async () =>
   await app.tasks.enqueue("report", undefined, { id: "rare" });
   const query = { tab: "waiting", queue: "default", name: "report" } as const;
   const first = await client.get("tasks", query);
-  expect([first.rows, first.complete]).toEqual([[], false]);
-  const rest = await client.get("tasks", { ...query, cursor: first.cursor });
-  expect([rest.rows.map(({ id }) => id), rest.complete]).toEqual([["rare"], true]);
+  expect([first.rows.map(({ id }) => id), first.cursor]).toEqual([["rare"], undefined]);
   const scheduled = await client.get("tasks", { tab: "scheduled", name: "none" });
   expect([scheduled.rows, scheduled.complete]).toEqual([[], true]);
 });

@@ -8,6 +8,7 @@ import { countIn, prefixRange } from "../../../src/store/range.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
@@ -96,17 +97,23 @@ test.each([
   expect((await listAll(world, app, "tab=failed")).ids).toEqual(ids);
 });
 
-test("recent: among too many chosen ids, tasks older than the history are found", async () => {
+test.for([3, 4])("recent: the oldest of many chosen ids is found, in layout %i", async (layout) => {
   await using world = createWorld();
+  if (layout === 3) await useThirdLayout(world.store);
   const mail = defineTask({ name: "mail", run: (n: number) => n });
   const app = await world.app([mail]);
   await app.tasks.enqueue("order", "A-19", { id: "order" });
-  await world.drive(mail.delayMany(numbers(22_000), (n) => ({ id: `mail-${n}` })));
-  world.storage.compact(await currentRevision(world.store));
-  for (const asked of ["name=order", "text=a-19"]) {
-    const { ids, pages } = await listAll(world, app, asked);
-    expect(ids).toEqual(["order"]);
-    const unsorted = pages.filter((page) => page.unsorted);
-    expect(unsorted.reduce((sum, { looked }) => sum + (looked?.count ?? 0), 0)).toBe(22_001);
+  await world.clock.advance("1m");
+  const mailedAt = world.clock.now();
+  for (const batch of numbers(44)) {
+    await world.drive(mail.delayMany(numbers(500), (n) => ({ id: `mail-${batch}-${n}` })));
+    await world.clock.advance(1);
   }
+  world.storage.compact(await currentRevision(world.store));
+  expect((await listAll(world, app, "name=order")).ids).toEqual(["order"]);
+  const { ids, pages } = await listAll(world, app, "text=a-19");
+  expect(ids).toEqual(["order"]);
+  expect(pages.reduce((sum, { looked }) => sum + (looked?.count ?? 0), 0)).toBe(22_001);
+  // The first 5,000 tasks are the last ten batches.
+  expect(pages[0]?.looked?.backTo).toBe(new Date(mailedAt + 34).toISOString());
 });

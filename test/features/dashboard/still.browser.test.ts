@@ -20,6 +20,34 @@ function positionsOf(...things: readonly Locator[]): Promise<unknown[]> {
 }
 
 const stories = {
+  "recent tasks keep their rows while they change their states": async (browser: Browser) => {
+    await using served = await serveDashboard([]);
+    const { tasks } = served.app;
+    const waitForNextMs = () => {
+      const now = Date.now();
+      return expect.poll(() => Date.now()).toBeGreaterThan(now);
+    };
+    for (const id of ["first", "second", "third"]) {
+      await tasks.enqueue("job", null, { id });
+      await waitForNextMs();
+    }
+    await using watched = await openPage(browser, `${served.url}#/tasks`);
+    const { page } = watched;
+    const rows = page.locator("tbody tr");
+    const ids = async () =>
+      (await rows.allInnerTexts()).map((text) => /first|second|third|fourth/.exec(text)?.[0]);
+    await expect.poll(ids).toEqual(["third", "second", "first"]);
+    await (await tasks.take("first"))?.fail(new Error("broken"));
+    await rows.last().getByText("failed").waitFor();
+    await waitForNextMs();
+    await tasks.enqueue("job", null, { id: "fourth" });
+    const renew = page.getByRole("button", { name: "1 new" });
+    await renew.waitFor();
+    expect(await ids()).toEqual(["third", "second", "first"]);
+    await renew.click();
+    await expect.poll(ids).toEqual(["fourth", "first", "third", "second"]);
+    expect(watched.faults).toEqual([]);
+  },
   "what has succeeded runs again only when that is meant": async (browser: Browser) => {
     const { task, calls } = defineHeldTask("payment.refund");
     await using served = await serveDashboard([task]);

@@ -55,7 +55,7 @@ async function* byState(
     const { revision, rest, groups } = read;
     for await (const task of candidates.check(candidatesOf(read))) {
       const { id, match, entries, cost } = task;
-      if (task.createdAt === undefined) onSkipped?.(1);
+      if (!match) onSkipped?.(1);
       const listed = match ? [{ id, cursor: id, ...match }] : [];
       const isLast = !rest && id === groups.at(-1)?.id;
       yield { listed, cursor: isLast ? undefined : id, revision, keys: entries.length + cost };

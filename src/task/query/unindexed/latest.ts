@@ -24,7 +24,6 @@ import { RANGE_LIMIT_MAX } from "../../../store/limits.ts";
 import { type KeyRange, overlap } from "../../../store/range.ts";
 import { taskKey, tasksRange } from "../../keys/keyspace.ts";
 import { KEYS_READ_MAX, readTaskKeys, type TasksRead } from "../../read/read-tasks.ts";
-import type { TaskView } from "../../read/view.ts";
 import {
   byTime,
   type Listed,
@@ -64,6 +63,8 @@ const AHEAD_MS_MAX = 60_000;
 interface ListItem extends TimePosition, CheckedTask {
   /** Set in the list by revision. */
   readonly revisionPosition?: RevisionPosition;
+  /** Whether its task counts as checked in this list, and not in the other one. */
+  readonly counts?: boolean;
 }
 
 /** Lists the tasks that match, newest first. */
@@ -83,7 +84,8 @@ export async function* latestFirst(request: Listing): Slices {
   // A match is held back until the next one, so that the last page has no cursor.
   let lastMatch: Listed[] = [];
   let keys = 0;
-  for await (const { id, match, cost, cursor } of mergeLists(listing, survey)) {
+  for await (const { id, match, counts, cost, cursor } of mergeLists(listing, survey)) {
+    if (counts && !match) listing.onSkipped?.(1);
     if (match && lastMatch[0])
       yield { listed: lastMatch, cursor: lastMatch[0].cursor, revision, keys: 0 };
     if (match) lastMatch = [{ id, cursor, ...match }];
@@ -94,17 +96,6 @@ export async function* latestFirst(request: Listing): Slices {
     [lastMatch, keys] = [[], 0];
   }
   yield { listed: lastMatch, cursor: undefined, revision, keys };
-}
-
-/**
- * A cursor whose page begins with this task, not after it: it leads to the same tasks again,
- * whatever was enqueued since.
- */
-export function cursorFrom({ id, createdAt }: Pick<TaskView, "id" | "createdAt">): string {
-  const ms = confirmedTimeIn(id, createdAt.getTime())?.ms ?? createdAt.getTime();
-  // `!` sorts before every character of an id, so this position directly precedes the task in a
-  // descending list.
-  return `${ms}/${id}!`;
 }
 
 /** Step 2: the tasks with a time in their id, from the survey and its series, newest first. */
@@ -136,9 +127,9 @@ async function* listByTime(
     const tasks = [...surveyed.filter(({ ms }) => ms >= sinceMs && ms < untilMs), ...read.tasks];
     for await (const task of reader.check(newestFirst(tasks, listing.afterTime, byTime))) {
       const { id, createdAt } = task;
-      if (createdAt === undefined) listing.onSkipped?.(1);
       const isOfOtherList = inBothLists.has(id) && !confirmedTimeIn(id, createdAt ?? 0);
-      yield isOfOtherList ? { ...task, match: undefined } : task;
+      const counts = !isOfOtherList || createdAt === undefined;
+      yield { ...task, counts, match: isOfOtherList ? undefined : task.match };
     }
     // This item is no task. It lets a page end at the period's start, and charges its reads.
     if (sinceMs > 0) yield { ms: sinceMs, id: "", cost: keys };
@@ -195,9 +186,9 @@ async function* listByRevision(
     // A task that was ruled out by its state has no known time, because its spec was not read. It
     // counts as the newest, so that it holds up no other task in the merge.
     const { id, revision, cost, createdAt = Number.POSITIVE_INFINITY } = task;
-    if (task.createdAt === undefined && !unconfirmedTimeIn(id)) listing.onSkipped?.(1);
+    const counts = task.createdAt !== undefined || !unconfirmedTimeIn(id);
     const item = { id, ms: createdAt, revisionPosition: { revision, id }, cost };
-    yield confirmedTimeIn(id, createdAt) ? item : { ...item, match: task.match };
+    yield confirmedTimeIn(id, createdAt) ? item : { ...item, counts, match: task.match };
   }
 }
 
@@ -209,14 +200,6 @@ async function* mergeLists(listing: LatestListing, survey: KeySurvey) {
   let nextTimed = (await timed.next()).value;
   let nextOther = (await others.next()).value;
   let { afterTime, afterRevision = { revision: survey.revision + 1, id: "" } } = listing;
-  // A cursor from `cursorFrom` has no revision. Derive one, by skipping the tasks that are newer
-  // than the cursor's time.
-  if (listing.cursor !== undefined && !listing.afterRevision) {
-    while (nextOther?.revisionPosition && byTime(nextOther, afterTime) >= 0) {
-      afterRevision = nextOther.revisionPosition;
-      nextOther = (await others.next()).value;
-    }
-  }
   for (;;) {
     const isTimedNewer = nextTimed && (!nextOther || byTime(nextTimed, nextOther) >= 0);
     const item = isTimedNewer ? nextTimed : nextOther;
