@@ -60,7 +60,7 @@ import {
   runningWorkflowAdvice,
 } from "./report.ts";
 import { blankStepResults, type ErasedTree } from "./step-results.ts";
-import { type KnownTasks, UnrecordedTags } from "./unrecorded-tags.ts";
+import { type Belonging, type KnownTasks, UnrecordedTags } from "./unrecorded-tags.ts";
 
 /**
  * The number of tasks that are changed at once. They share commits, which must stay small enough
@@ -106,8 +106,8 @@ class Erasure {
   readonly #clock: Clock;
   readonly #options: EraseOptions;
   readonly #unrecorded: UnrecordedTags;
-  /** The ids of the tag's tasks that its index did not have at the last search. */
-  #unindexedIds: string[] = [];
+  /** By id, the tasks that may belong to the tag, although its index did not have them. */
+  readonly #unindexed = new Map<string, Belonging>();
   readonly #report = { removed: 0, removedSchedules: 0, left: [] as LeftItem[], leftCount: 0 };
   /** Removed workflows whose transactional steps may still have results in a user's database. */
   readonly #treesToBlank: ErasedTree[] = [];
@@ -138,8 +138,10 @@ class Erasure {
     if (!dryRun) await this.#removeSchedules();
     if (!dryRun) await this.#removeRequests();
     this.#startRevision = await currentRevision(this.#store);
-    if (!dryRun) await this.#searchUnindexed();
+    const startMs = this.#clock.now();
+    await this.#searchUnindexed();
     if (!dryRun) await this.#repeatPasses(timeoutMs);
+    if (!dryRun) await this.#searchUnindexed(startMs);
     await this.#survey();
     const { leftCount, removed, removedSchedules } = this.#report;
     const sql = this.#sql;
@@ -150,12 +152,10 @@ class Erasure {
     return { complete: remaining === 0, ...this.#report, ...(hasSql && { sql }) };
   }
 
-  /** Finds the tag's tasks that its index lacks. `onUnknown` gets those that may be such tasks. */
-  async #searchUnindexed(onUnknown?: (id: string) => void): Promise<void> {
-    this.#unindexedIds = [];
-    for await (const [id, belonging] of this.#unrecorded.search(this.#options.signal)) {
-      if (belonging === "belongs") this.#unindexedIds.push(id);
-      else onUnknown?.(id);
+  /** Finds the tag's tasks that its index lacks: all, or those that have changed since then. */
+  async #searchUnindexed(sinceMs?: number): Promise<void> {
+    for await (const [id, belonging] of this.#unrecorded.search(this.#options.signal, sinceMs)) {
+      this.#unindexed.set(id, belonging);
     }
   }
 
@@ -314,11 +314,11 @@ class Erasure {
       else if (dryRun) this.#report.removedSchedules += 1;
       else this.#reportLeft("schedule", schedule.name, "new-arrival");
     }
-    await this.#searchUnindexed((id) => {
+    const onUnknown = (id: string) => {
       requested.delete(id);
       this.#reportLeft("task", id, "tags-unknown");
-    });
-    for (const pages of [this.#topLevelPages(), this.#pages(stepTagPrefix)]) {
+    };
+    for (const pages of [this.#topLevelPages(onUnknown), this.#pages(stepTagPrefix)]) {
       for await (const { tasks, unreadable } of pages) {
         for (const id of unreadable) this.#reportLeft("task", id, "unreadable");
         const calls = await this.#calls();
@@ -381,20 +381,28 @@ class Erasure {
    * The top-level tasks with the tag. A hook whose commit had no space for the entries of its tags
    * is indexed under `UNINDEXED` instead, so that index is read too.
    */
-  async *#topLevelPages() {
+  async *#topLevelPages(onUnknown?: (id: string) => void) {
     // These come first, so that a task is not missed if a worker gives it the tag meanwhile.
-    yield* this.#unindexedPages();
+    yield* this.#unindexedPages(onUnknown);
     yield* this.#pages(tagPrefix);
     yield* this.#pages(() => tagPrefix(UNINDEXED));
   }
 
-  /** Yields the tasks of the last search that still belong to the tag, and still lack it. */
-  async *#unindexedPages() {
+  /**
+   * Yields the tasks of the search that still belong to the tag, and still lack it. With
+   * `onUnknown`, it also reads those that may belong to it, and passes their ids.
+   */
+  async *#unindexedPages(onUnknown?: (id: string) => void) {
     const taskOf = async (id: string, store: Store) => {
       const task = await readTask(store, id);
-      return task && (await this.#unrecorded.ofTask(task)) === "belongs" ? [task] : [];
+      const belonging = task && (await this.#unrecorded.ofTask(task));
+      if (belonging === "unknown") onUnknown?.(id);
+      return task && belonging === "belongs" ? [task] : [];
     };
-    for await (const found of readInBatches(this.#store, this.#unindexedIds, taskOf, PAGE_SIZE)) {
+    const ids = [...this.#unindexed].flatMap(([id, is]) =>
+      onUnknown || is === "belongs" ? id : [],
+    );
+    for await (const found of readInBatches(this.#store, ids, taskOf, PAGE_SIZE)) {
       this.#options.signal?.throwIfAborted();
       yield { tasks: found.flat(), unreadable: [] };
     }

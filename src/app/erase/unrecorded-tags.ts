@@ -11,7 +11,10 @@ import type { Clock } from "../../base/time/clock.ts";
 import { CANVAS, firstCallsIn } from "../../base/values/canvas-names.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { type RequestRecord, tagsOfRequest } from "../../broker/requests/request-record.ts";
+import { listAll } from "../../coordination/follower.ts";
 import type { DefinitionRecord } from "../../schedule/schedule-record.ts";
+import { PastStore } from "../../store/past-store.ts";
+import { countIn } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import type { Coder } from "../../task/codec/coder.ts";
 import { parseWith } from "../../task/define/input.ts";
@@ -19,8 +22,19 @@ import type { Registry } from "../../task/define/registry.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { type FindPublished, publishedOnce } from "../../task/enqueue/published-definition.ts";
 import { taskNameOfHook } from "../../task/keys/hook-names.ts";
+import { tasksRange } from "../../task/keys/keyspace.ts";
+import { LANES_RANGE, parseLaneKey } from "../../task/keys/lane-keys.ts";
 import { isTaskName } from "../../task/keys/names.ts";
-import { type Listed, queryIndex, selectionOf } from "../../task/query/query.ts";
+import { candidatesOf } from "../../task/query/act-on-many.ts";
+import type { CollectedIds } from "../../task/query/listing.ts";
+import {
+  KEYS_PER_READ,
+  type Listed,
+  type Query,
+  queryIndex,
+  selectionOf,
+} from "../../task/query/query.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { tagsFollowInput, tagsOfDefinition } from "../../task/tags.ts";
@@ -61,10 +75,16 @@ export class UnrecordedTags {
     this.#findPublished = publishedOnce(store);
   }
 
-  /** Reads all tasks, and yields the ids of those that lack the tag but are not `unrelated`. */
-  async *search(signal?: AbortSignal): AsyncGenerator<[id: string, Belonging], void> {
+  /**
+   * Yields the ids of the tasks that lack the tag but are not `unrelated`. With `sinceMs`, it never
+   * scans: it reads the tasks that have changed since then, if the store's index can name them.
+   */
+  async *search(signal?: AbortSignal, sinceMs = 0): AsyncGenerator<[string, Belonging], void> {
     const { clock } = this.#known;
-    const all = { store: this.#store, clock, ...selectionOf({}, clock.now()) };
+    const all = { store: this.#store, clock, ...selectionOf({}, clock.now()), sinceMs };
+    const query: Query = { ...all, order: "id", limit: PAGE_SIZE, cursor: undefined };
+    const collected = await this.#candidates(query);
+    if (sinceMs > 0 && !collected) return;
     const pick = async (listed: Listed, store: Store) => {
       const task = listed.task ?? (await readTask(store, listed.id));
       const belonging = task ? await this.ofTask(task) : "unrelated";
@@ -73,10 +93,31 @@ export class UnrecordedTags {
     let cursor: string | undefined;
     do {
       signal?.throwIfAborted();
-      const page = await queryIndex({ ...all, order: "id", limit: PAGE_SIZE, cursor }, pick);
+      const page = await queryIndex({ ...query, collected, cursor }, pick);
       for (const { id, belonging } of page.items) yield [id, belonging];
       cursor = page.cursor;
     } while (cursor !== undefined);
+  }
+
+  /** The tasks of the types that can have the tag; `undefined` if a scan must find them. */
+  async #candidates(query: Query): Promise<CollectedIds | undefined> {
+    // The names and their tasks must be of one revision.
+    const store = new PastStore(this.#store, () => currentRevision(this.#store));
+    const { entries } = await listAll(store, LANES_RANGE);
+    const names: string[] = [];
+    for (const name of new Set(entries.flatMap(({ key }) => parseLaneKey(key)?.name ?? []))) {
+      if (await this.#canHaveTag(taskNameOfHook(name) ?? name)) names.push(name);
+    }
+    const found = await candidatesOf({ ...query, store, names, limit: Infinity });
+    if (!found || found.ids.length <= PAGE_SIZE || query.sinceMs > 0) return found;
+    // A scan is cheaper than reading a large share of the tasks one by one.
+    const keys = await countIn(this.#store, tasksRange(""));
+    return KEYS_PER_READ * found.ids.length < keys ? found : undefined;
+  }
+
+  async #canHaveTag(name: string): Promise<boolean> {
+    if (name === CANVAS || tagsFollowInput(this.#known.registry.find(name)?.tags)) return true;
+    return (await this.#of({ name, isUnchecked: true })) !== "unrelated";
   }
 
   /** A task whose spec has the tag is `unrelated` here, because the index finds it. */

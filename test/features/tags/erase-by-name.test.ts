@@ -2,6 +2,8 @@
 import { expect, test } from "vitest";
 import { chain, each, group } from "../../../src/canvas/index.ts";
 import { defineTask, type EraseReport } from "../../../src/index.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
+import { TaskReads } from "../../support/task-reads.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { KEY_A, withKeys } from "../encryption/keys.ts";
 import { defineIngest, keysWith } from "./support.ts";
@@ -105,4 +107,81 @@ test("erase: a canvas that has not started goes by the tags of its first parts",
   expect(reasons(report)).toEqual({ mixed: "tags-unknown" });
   expect(await keysWith(world.store, /SECRET/)).toEqual([]);
   expect((await app.tasks.list()).items.map(({ id }) => id)).toEqual(["mixed", "theirs"]);
+});
+
+test.for([
+  [3, ["fixed", "plain", "theirs"]],
+  [4, ["theirs"]],
+] as const)(
+  "erase: in layout %i, it reads the tasks %j of others, once",
+  async ([layout, read]) => {
+    await using world = createWorld();
+    if (layout === 3) await useThirdLayout(world.store);
+    const { service } = await open(world);
+    await service.tasks.enqueue("plain", JOB, { id: "plain" });
+    await service.tasks.enqueue("fixed", JOB, { id: "fixed" });
+    await service.tasks.enqueue("ingest", OTHER, { id: "theirs" });
+    await service.tasks.enqueue("ingest", JOB, { id: "ours" });
+    await world.clock.advance("1s");
+    const store = new TaskReads(world.storage.open());
+    const fixed = defineTask({ name: "fixed", tags: ["internal"], run() {} });
+    const app = await world.app([defineIngest(), fixed], { store, beat: false });
+    const { result, ids } = await store.during(() => world.drive(app.erase({ tag })));
+    expect(result).toMatchObject({ complete: true, removed: 1 });
+    expect(ids.filter((id) => id !== "ours")).toEqual(read);
+  },
+);
+
+test("erase: it scans, once, if most tasks can have the tag", async () => {
+  await using world = createWorld();
+  const store = new TaskReads(world.storage.open());
+  const app = await world.app([defineIngest()], { store, beat: false });
+  const service = await world.app([]);
+  const items = Array.from({ length: 1_100 }, (_, n) => ({ input: n === 1_050 ? JOB : OTHER }));
+  await world.drive(service.tasks.enqueueMany("ingest", items));
+  await world.clock.advance("1s");
+  const { result, ids, ranges } = await store.during(() => world.drive(app.erase({ tag })));
+  expect(result).toMatchObject({ complete: true, removed: 1 });
+  expect(ids.length).toBeLessThan(1_200);
+  expect(ranges).toBeLessThan(items.length / 2);
+});
+
+test("erase: a call by name that arrives meanwhile is reported", async () => {
+  await using world = createWorld();
+  const { app, service } = await open(world);
+  await app.tasks.enqueue("ingest", JOB, { id: "held" });
+  await app.tasks.take("held");
+  const erasing = app.erase({ tag, timeout: "5s" });
+  await world.clock.advance("1s");
+  await service.tasks.enqueue("ingest", JOB, { id: "late" });
+  expect(reasons(await world.drive(erasing))).toMatchObject({ late: "new-arrival" });
+});
+
+test("erase: no key of the index names an erased task, however that has ended", async () => {
+  await using world = createWorld();
+  const child = defineTask({ name: "child", run() {} });
+  const job = defineTask({
+    name: "job",
+    tags: [tag],
+    async run(kind: string, ctx) {
+      if (kind === "fails") throw new Error("broken");
+      if (kind === "flow" || kind === "sleeps") await ctx.run(child);
+      if (kind === "sleeps") await ctx.sleep("1d");
+    },
+  });
+  const app = await world.app([job, child]);
+  await job.delayMany(["fails", "flow", "sleeps", "a", "b", "c"], (kind) => ({
+    id: `gone-${kind}`,
+  }));
+  await job.delay("later", { id: "gone-later", ...LATER });
+  await world.drive(app.createWorker({ concurrency: 10 }).start());
+  await world.clock.advance("1m");
+  await world.drive((await job.delay("alone", { id: "gone-alone" })).settle());
+  const keys = () => keysWith(world.store, /^by\/\S*gone-/);
+  expect((await keys()).length).toBeGreaterThanOrEqual(6);
+  expect(await world.drive(app.erase({ tag }))).toMatchObject({ complete: true, removed: 8 });
+  expect(await keys()).toEqual([]);
+  // Entries that successes share go when their retention ends, like those under `expire/`.
+  await world.clock.advance("5d");
+  expect(await keysWith(world.store, /^(by|expire)\//)).toEqual([]);
 });
