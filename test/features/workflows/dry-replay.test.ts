@@ -19,6 +19,7 @@ import { PassingStore } from "../../../src/store/passing-store.ts";
 import { PastStore } from "../../../src/store/past-store.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { HistoryLostError, StoreUnavailableError } from "../../../src/store/store-errors.ts";
+import { TaskReads } from "../../support/task-reads.ts";
 import { createWorld } from "../../support/world.ts";
 
 type Handler = (ctx: TaskContext, input: unknown) => unknown;
@@ -29,6 +30,9 @@ const double = defineTask({ name: "double", run: (n: number) => 2 * n });
 const never = () => new Promise<never>(() => {});
 const orderOf = (run: Handler, options: object = {}) =>
   defineTask({ name: "order", ...options, run: (input: unknown, ctx) => run(ctx, input) });
+
+/** The ranges in which workflows are found, before any is replayed. */
+const LISTS = /^(hand|ready|due)\//;
 
 /** Counts the calls of the store, and lets a test act before each read. */
 class CountingStore extends PassingStore {
@@ -43,7 +47,7 @@ class CountingStore extends PassingStore {
   }
 
   override async range(...[range, options]: Parameters<Store["range"]>) {
-    await this.beforeRead(options?.revision !== undefined);
+    await this.beforeRead(options?.revision !== undefined && !LISTS.test(range.start));
     const page = await super.range(range, options);
     this.reads += 1;
     this.entries += page.entries.length;
@@ -148,6 +152,22 @@ test("replay: selects unfinished workflows by the filter, and reports missing ty
   expect(await old.replayOn(app, { name: "double" })).toMatchObject({ checked: 0 });
   await expect(app.tasks.replay({ state: "failed" })).rejects.toThrow("state must be scheduled");
   await expect(app.tasks.replay({}, { timeout: 0 })).rejects.toThrow("timeout");
+});
+
+test("replay: reads no plain task that waits or has ended, and no other name", async () => {
+  await using old = await deployed(ORDER, 2);
+  const { world, live } = old;
+  await world.drive(live.tasks.enqueueMany("double", [{ input: 1 }, { input: 2 }]));
+  await world.drive(live.tasks.enqueue("double", 3, { id: "later", in: "1d" }));
+  await world.drive(live.tasks.enqueue("double", 4, { queue: "unserved" }));
+  await world.clock.advance("1m");
+  const store = new TaskReads(world.storage.open());
+  const app = await world.app([orderOf(ORDER), double], { store });
+  const idsRead = async (filter: object) => [
+    ...new Set((await store.during(() => world.drive(app.tasks.replay(filter)))).ids),
+  ];
+  expect(await idsRead({})).toEqual(["o-0", "o-1"]);
+  expect(await idsRead({ name: "double" })).toEqual([]);
 });
 
 test("replay: discards what a handler writes outside of steps, through any app", async () => {
@@ -325,6 +345,31 @@ test("replay: reads again after a compaction, and rejects if the store fails", a
   expect(await old.replay(ORDER)).toEqual(CLEAN);
   errors.push(new StoreUnavailableError("away", "no"));
   await expect(old.replay(ORDER)).rejects.toThrow("away");
+});
+
+test("replay: finds child workflows, asleep or queued, also after a compaction", async () => {
+  await using world = createWorld();
+  const order = orderOf(ORDER);
+  const parent = defineTask({ name: "parent", run: (_: null, ctx) => ctx.run(order, null) });
+  let compactions = 0;
+  class Compacted extends PassingStore {
+    override async range(...[range, options]: Parameters<Store["range"]>) {
+      if (options?.revision && compactions-- > 0) throw new HistoryLostError("compacted", 1);
+      return super.range(range, options);
+    }
+  }
+  const app = await world.app([parent, order], { decorate: (below) => new Compacted(below) });
+  const worker = app.createWorker({ awake: 0 });
+  await world.drive(worker.start());
+  for (const id of ["a", "b"]) await parent.delay(null, { id });
+  await world.clock.advance("2m");
+  await world.drive(worker.stop());
+  await world.drive(app.tasks.signal("a/order", go, 1));
+  for (const count of [0, 1]) {
+    compactions = count;
+    expect(await world.drive(app.tasks.replay({ name: "order" }))).toMatchObject({ checked: 2 });
+    expect(await world.drive(app.tasks.replay())).toMatchObject({ checked: 4 });
+  }
 });
 
 test("replay: a signal ends it while a handler hangs", async () => {
