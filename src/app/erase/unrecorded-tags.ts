@@ -25,7 +25,7 @@ import { taskNameOfHook } from "../../task/keys/hook-names.ts";
 import { tasksRange } from "../../task/keys/keyspace.ts";
 import { LANES_RANGE, parseLaneKey } from "../../task/keys/lane-keys.ts";
 import { isTaskName } from "../../task/keys/names.ts";
-import { candidatesOf } from "../../task/query/act-on-many.ts";
+import { idsFromIndex } from "../../task/query/act-on-many.ts";
 import type { CollectedIds } from "../../task/query/listing.ts";
 import {
   KEYS_PER_READ,
@@ -108,7 +108,7 @@ export class UnrecordedTags {
     for (const name of new Set(entries.flatMap(({ key }) => parseLaneKey(key)?.name ?? []))) {
       if (await this.#canHaveTag(taskNameOfHook(name) ?? name)) names.push(name);
     }
-    const found = await candidatesOf({ ...query, store, names, limit: Infinity });
+    const found = await idsFromIndex({ ...query, store, names, limit: Infinity });
     if (!found || found.ids.length <= PAGE_SIZE || query.sinceMs > 0) return found;
     // A scan is cheaper than reading a large share of the tasks one by one.
     const keys = await countIn(this.#store, tasksRange(""));

@@ -131,7 +131,7 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     ...given,
     fits: (task, view) => task.createRevision <= startRevision && given.fits(task, view),
   };
-  const collected = await candidatesOf({ ...work, cursor: undefined, limit });
+  const collected = await idsFromIndex({ ...work, cursor: undefined, limit });
   const ids: string[] = [];
   let done = 0;
   let skipped = 0;
@@ -162,7 +162,7 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
  * Asks the index of tasks once for all pages. Otherwise each page finds its own tasks, which suits
  * a prefix, because that may have far fewer tasks than the index would read.
  */
-export async function candidatesOf(query: Query): Promise<CollectedIds | undefined> {
+export async function idsFromIndex(query: Query): Promise<CollectedIds | undefined> {
   const { order, tag, prefix, limit } = query;
   if (order !== "id" || tag !== undefined || prefix !== "" || !isNarrowed(query)) return undefined;
   try {

@@ -82,7 +82,7 @@ export function oldestWorkflowFirst(listing: Listing): Slices {
   return scanCursor === undefined ? sortedIfFew(slices, cursor) : slices;
 }
 
-/** The tasks that may be workflows in progress, children too. One revision has each in one place. */
+/** The possible workflows in progress, read at one revision, so that none moves out of sight. */
 export async function collectWorkflows(listing: Listing): Promise<CollectedIds | undefined> {
   const revision = await currentRevision(listing.store);
   const store = new PastStore(listing.store, async () => revision);

@@ -166,7 +166,7 @@ test("erase: no key of the index names an erased task, however that has ended", 
     async run(kind: string, ctx) {
       if (kind === "fails") throw new Error("broken");
       if (kind === "flow" || kind === "sleeps") await ctx.run(child);
-      if (kind === "sleeps") await ctx.sleep("1d");
+      if (kind === "sleeps") await ctx.sleep("nap", "1d");
     },
   });
   const app = await world.app([job, child]);
