@@ -87,8 +87,10 @@ export async function collectWorkflows(listing: Listing): Promise<CollectedIds |
   const revision = await currentRevision(listing.store);
   const store = new PastStore(listing.store, async () => revision);
   try {
-    const batches = await Array.fromAsync(possibleWorkflows({ ...listing, store }));
-    const ids = new Set(batches.flatMap(({ listed }) => listed.map(({ id }) => id)));
+    const ids = new Set<string>();
+    for await (const { listed } of possibleWorkflows({ ...listing, store })) {
+      for (const { id } of listed) ids.add(id);
+    }
     return { ids: [...ids].sort(), revision };
   } catch (error) {
     if (error instanceof HistoryLostError) return undefined;
