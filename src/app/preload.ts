@@ -4,6 +4,8 @@ import { WHY } from "../broker/why/on-demand.ts";
 import * as why from "../broker/why/why.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import * as diagnosis from "../diagnosis/periodic.ts";
+import { ORDERS } from "../task/query/on-demand.ts";
+import * as orders from "../task/query/orders.ts";
 import * as life from "../worker/life.ts";
 import { LIFE, UNTIL_EMPTY } from "../worker/on-demand.ts";
 import * as untilEmpty from "../worker/until-empty/until-empty.ts";
@@ -21,6 +23,7 @@ import * as replay from "./replay/replay.ts";
 export function preloadModules(): void {
   REPLAY.loaded = replay;
   ERASURE.loaded = erasure;
+  ORDERS.loaded = orders;
   WHY.loaded = why;
   LIFE.loaded = life;
   UNTIL_EMPTY.loaded = untilEmpty;

@@ -25,8 +25,8 @@ import { taskNameOfHook } from "../../task/keys/hook-names.ts";
 import { tasksRange } from "../../task/keys/keyspace.ts";
 import { LANES_RANGE, parseLaneKey } from "../../task/keys/lane-keys.ts";
 import { isTaskName } from "../../task/keys/names.ts";
-import { idsFromIndex } from "../../task/query/act-on-many.ts";
 import type { CollectedIds } from "../../task/query/listing.ts";
+import { idsFromIndex } from "../../task/query/orders.ts";
 import {
   KEYS_PER_READ,
   type Listed,

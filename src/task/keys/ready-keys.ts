@@ -13,6 +13,7 @@
  * but in *subqueues*, one for each combination of limits and their keys; see `limit-keys.ts`.
  */
 import { decodeTime, encodeTime } from "ulid";
+import { unlessThrows } from "../../base/unless-throws.ts";
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { LEVELS } from "../compat-levels.ts";
@@ -162,6 +163,11 @@ export function shardsAfter(start: string): (rest: string) => number {
 /** The time in a sequence, in milliseconds since the epoch. */
 export function sequenceTime(sequence: string): number {
   return decodeTime(sequence);
+}
+
+/** The time of a position in a queue, from a text that ends with its sequence; 0 if it has none. */
+export function queuedMs(text: string): number {
+  return unlessThrows(() => sequenceTime(text.slice(-SEQUENCE_LENGTH))) ?? 0;
 }
 
 /**

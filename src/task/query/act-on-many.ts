@@ -25,9 +25,7 @@ import type { IfRevision } from "../changes/if-revision.ts";
 import { requireId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import type { TaskView } from "../read/view.ts";
-import { collectIds, isNarrowed } from "./indexed-ids.ts";
-import { openIndex } from "./lanes.ts";
-import type { CollectedIds } from "./listing.ts";
+import { ORDERS } from "./on-demand.ts";
 import { AS_OF, type Pinned } from "./pin.ts";
 import { matchOf, type Query, queryTasks } from "./query.ts";
 
@@ -131,6 +129,7 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     ...given,
     fits: (task, view) => task.createRevision <= startRevision && given.fits(task, view),
   };
+  const { idsFromIndex } = ORDERS.loaded ?? (await ORDERS.load());
   const collected = await idsFromIndex({ ...work, cursor: undefined, limit });
   const ids: string[] = [];
   let done = 0;
@@ -156,22 +155,6 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     onProgress?.({ ids: finished, done, skipped, cursor });
   } while (cursor !== undefined && done < limit);
   return { done, skipped, ids, cursor };
-}
-
-/**
- * Asks the index of tasks once for all pages. Otherwise each page finds its own tasks, which suits
- * a prefix, because that may have far fewer tasks than the index would read.
- */
-export async function idsFromIndex(query: Query): Promise<CollectedIds | undefined> {
-  const { order, tag, prefix, limit } = query;
-  if (order !== "id" || tag !== undefined || prefix !== "" || !isNarrowed(query)) return undefined;
-  try {
-    const index = await openIndex(query);
-    return index && (await collectIds(query, index, limit));
-  } catch (error) {
-    if (error instanceof HistoryLostError) return undefined;
-    throw error;
-  }
 }
 
 /**

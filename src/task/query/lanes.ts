@@ -2,7 +2,6 @@
  * Opens the index of tasks (`keys/lane-keys.ts`) for one list, and reads its entries. All reads are
  * at one revision, so a task that changes its state meanwhile is in exactly one place.
  */
-import { unlessThrows } from "../../base/unless-throws.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
@@ -11,14 +10,12 @@ import { afterKey, type KeyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { LANES_RANGE, type Lane, parseByKey, parseLaneKey } from "../keys/lane-keys.ts";
-import { SEQUENCE_LENGTH, sequenceTime } from "../keys/ready-keys.ts";
+import { queuedMs } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
-import { readOr, type StoredTask } from "../read/task-reader.ts";
-import { currentState } from "../records/current.ts";
+import { readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
 import { decodeSharedEnds } from "../records/entry-records.ts";
 import { hasWholeIndex } from "../records/meta.ts";
-import { positionOf } from "../records/position.ts";
 import type { Selection } from "./filter.ts";
 import type { Listing, TimePosition } from "./listing.ts";
 
@@ -118,16 +115,4 @@ export function tasksInQueue(selection: Selection, entry: Entry): TimePosition[]
   const changedMs = ready.attempt === undefined ? ready.spec?.createdAt : ready.since;
   if (changedMs !== undefined && changedMs < sinceMs) return [];
   return [{ id: ready.id, ms: queuedMs(entry.key) }];
-}
-
-/** The time of a position in a queue, from a text that ends with its sequence. */
-export function queuedMs(text: string): number {
-  return unlessThrows(() => sequenceTime(text.slice(-SEQUENCE_LENGTH))) ?? 0;
-}
-
-/** The time by which the index sorts a task. */
-export function listedMs(task: StoredTask): number {
-  const state = currentState(task.spec, task.state);
-  if (state.state === "pending") return queuedMs(positionOf(task.spec, state).sequence);
-  return state.state === "running" ? (state.takenAt ?? 0) : state.at;
 }

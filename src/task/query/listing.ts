@@ -8,8 +8,12 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
+import { queuedMs } from "../keys/ready-keys.ts";
 import { isLarge } from "../read/outline.ts";
 import type { StoredTask } from "../read/task-reader.ts";
+import { currentState } from "../records/current.ts";
+import { laneMs } from "../records/index-entries.ts";
+import { positionOf } from "../records/position.ts";
 import type { Selection } from "./filter.ts";
 
 /** A request for one page. */
@@ -80,6 +84,13 @@ export type Slices = AsyncGenerator<IndexSlice, void>;
 export interface TimePosition {
   readonly ms: number;
   readonly id: string;
+}
+
+/** The time by which the index sorts a task. */
+export function listedMs(task: StoredTask): number {
+  const state = currentState(task.spec, task.state);
+  if (state.state === "pending") return queuedMs(positionOf(task.spec, state).sequence);
+  return state.state === "running" ? (state.takenAt ?? 0) : laneMs(task.spec, state);
 }
 
 /** Parses the cursor of a list by time, `{ms}/{id}`; `undefined` without a cursor. */

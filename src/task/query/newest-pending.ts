@@ -11,8 +11,8 @@ import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, type KeyRange, pagesOf, prefixEnd } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
-import { readyRange, SEQUENCE_LENGTH, sequenceFloor } from "../keys/ready-keys.ts";
-import { type OpenIndex, queuedMs, tasksInQueue } from "./lanes.ts";
+import { queuedMs, readyRange, SEQUENCE_LENGTH, sequenceFloor } from "../keys/ready-keys.ts";
+import { type OpenIndex, tasksInQueue } from "./lanes.ts";
 import type { Listing, TimePosition } from "./listing.ts";
 
 /** A run is long if a page ends with this many of its keys. */

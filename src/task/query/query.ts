@@ -19,21 +19,12 @@ import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
-import { scanById } from "./by-id.ts";
-import { indexedById, isNarrowed, slicesAfter } from "./indexed-ids.ts";
-import { byTag, STATE_INDEXES, type StateOrder } from "./indexes.ts";
-import { listedMs, openIndex } from "./lanes.ts";
-import type { Listed, Listing, Slices } from "./listing.ts";
-import { recentFirst } from "./recent.ts";
-import { unindexedById } from "./unindexed/by-state.ts";
-import { latestFirst } from "./unindexed/latest.ts";
-import { newestFailureFirst } from "./unindexed/newest-failures.ts";
+import { type Listed, listedMs } from "./listing.ts";
+import { ORDERS } from "./on-demand.ts";
+import type { OrderedListing, TaskOrder } from "./orders.ts";
 
 export { selectionOf } from "./filter.ts";
-export type { Listed };
-
-/** compat(data): the orders that need the index of tasks, for a store of an older layout. */
-const UNINDEXED = { id: unindexedById, latest: latestFirst, failed: newestFailureFirst };
+export type { Listed, TaskOrder };
 
 /** Reading one task by itself costs about as much as this many keys in a range. */
 export const KEYS_PER_READ = 20;
@@ -42,12 +33,8 @@ const CHECKED_MIN = 16;
 /** For this long, {@link queryUntilFull} renews its budget of reads. */
 const READ_ON_MS = 2_000;
 
-/** The orders in which tasks can be listed. */
-export type TaskOrder = "id" | "latest" | "failed" | StateOrder;
-
 /** A request for one page of tasks. */
-export interface Query extends Listing {
-  readonly order: TaskOrder;
+export interface Query extends OrderedListing {
   /** Until this monotonic time, a budget of reads that is used up is renewed. */
   readonly readsOnUntil?: number;
 }
@@ -56,7 +43,7 @@ export interface Query extends Listing {
 export function pagingOf(options: {
   readonly limit?: number;
   readonly cursor?: string;
-}): Pick<Listing, "limit" | "cursor"> {
+}): Pick<Query, "limit" | "cursor"> {
   return { limit: requireInteger("limit", options.limit ?? 100, 1, 1_000), cursor: options.cursor };
 }
 
@@ -95,27 +82,6 @@ function isStale(listed: Pick<Listed, "existedAt" | "listedMs">, task: StoredTas
   return ms !== undefined && task.stateRevision <= existedAt && listedMs(task) !== ms;
 }
 
-/**
- * Chooses the index. With a tag in the filter, the tag's own index replaces the orders `id`,
- * `latest` and `letters` (dead letters). The other orders keep their index, and the filter tests
- * the tag.
- */
-async function* slicesOf(query: Query): Slices {
-  const { order, tag, collected } = query;
-  const isGeneral = order === "id" || order === "latest" || order === "letters";
-  if (tag !== undefined && isGeneral) return yield* byTag(query);
-  if (order !== "id" && order !== "latest" && order !== "failed") {
-    return yield* STATE_INDEXES[order](query);
-  }
-  if (collected) return yield* slicesAfter(collected, query.cursor);
-  if (order === "id" && !isNarrowed(query)) return yield* scanById(query);
-  const listing: Listing =
-    order === "failed" ? { ...query, states: ["failed"], roots: true } : query;
-  const index = await openIndex(listing);
-  if (!index) return yield* UNINDEXED[order](query);
-  yield* order === "id" ? indexedById(listing, index) : recentFirst(listing, index);
-}
-
 /** Turns a listed task into an item of a page; `undefined` skips the task. */
 type PickItem<Item> = (task: Listed, store: Store) => Promise<Item | undefined> | Item | undefined;
 
@@ -135,6 +101,7 @@ export async function queryIndex<Item>(
 }
 
 async function fillPage<Item>(query: Query, pick: PickItem<Item>, cost: number) {
+  const { slicesOf } = ORDERS.loaded ?? (await ORDERS.load());
   const page: PageSoFar<Item> = { items: [], limit: query.limit, bytes: 0, keysSpent: 0 };
   const { items } = page;
   let revision: Revision | undefined;

@@ -15,11 +15,12 @@ import { readTaskKeys } from "../read/read-tasks.ts";
 import { listRunning } from "../read/running-view.ts";
 import { SHARED_SPAN_MS } from "../records/entry-records.ts";
 import { scanById } from "./by-id.ts";
-import { GrowingPages, listedMs, type OpenIndex, tasksInLane } from "./lanes.ts";
+import { GrowingPages, type OpenIndex, tasksInLane } from "./lanes.ts";
 import {
   inTimeOrder,
   type Listed,
   type Listing,
+  listedMs,
   positionIn,
   type Slices,
   type TimePosition,

@@ -1,6 +1,7 @@
 /** Lists and bulk changes through the index of tasks: what they return, and what they read. */
 import { expect, test } from "vitest";
 import { type App, defineTask, type ListOptions, type TaskView } from "../../../src/index.ts";
+import type { Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { type KeyRange, prefixRange } from "../../../src/store/range.ts";
 import type { RangeOptions } from "../../../src/store/store.ts";
@@ -164,6 +165,24 @@ test("list: a page costs little if most tasks match, or if the backlog is long a
   const { items } = await app.tasks.list({ latest: true });
   expect(idsOf(items)).toEqual(ids.slice(-100).reverse());
   expect(store.entries).toBeLessThan(ids.length / 3);
+});
+
+test("list: a page of latest does not read all delayed tasks of one bulk call", async () => {
+  await using world = createWorld();
+  class SlowStore extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      await world.clock.sleep(1);
+      return super.commit(parts);
+    }
+  }
+  const held = holdStore(NotingStore);
+  const task = defineTask({ name: "letter", run: (_: number) => {} });
+  const app = await world.app([task], { decorate: (store) => held.decorate(new SlowStore(store)) });
+  const ids = idsOf(await world.drive(task.delayMany(Array(12_000).fill(0), { in: "1h" })));
+  held.store.reset();
+  const { items } = await app.tasks.list({ latest: true });
+  expect(idsOf(items)).toEqual(ids.slice(-100).reverse());
+  expect(held.store.entries).toBeLessThan(ids.length / 2);
 });
 
 test("list: latest orders by the last change of state, and has running tasks", async () => {
