@@ -4,7 +4,7 @@
  *
  * - The first commit of a process for a lane also puts the lane into the directory, and so does the
  *   first after the store has lost writes. Other commits for that lane wait for its answer.
- * - In a layout without the index, it leaves the entries out, because the processes of older
+ * - compat(data): in a layout without the index, it leaves the entries out, because older
  *   releases would never delete them. For that it relies on a check of the layout for at most
  *   `LAYOUT_VALID_MS`, which an upgrade waits out before it fills the index.
  * - If the layout was raised during a slow commit, or the entries do not fit into a part that is
