@@ -1,7 +1,7 @@
 /** I19: the counts of each queue agree with the records of its tasks. */
 import { withCounts } from "../../src/broker/queues/queue-counts.ts";
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
-import { pagesOf, prefixRange } from "../../src/store/range.ts";
+import { keyRange, pagesOf, prefixRange } from "../../src/store/range.ts";
 import type { Entry, Store } from "../../src/store/store.ts";
 import { isBeingRemoved, joinTask } from "../../src/task/read/task-reader.ts";
 import { viewOf } from "../../src/task/read/view.ts";
@@ -10,7 +10,10 @@ import type { Finding } from "./finding.ts";
 
 /** Reads the storage directly, so that it does not change what a seed does. */
 export async function checkCounts(storage: MemoryStorage, now: number): Promise<Finding[]> {
-  const store = { range: async (range, options = {}) => storage.range(range, options) } as Store;
+  const store = {
+    get: async (key) => storage.range(keyRange(key), {}).entries[0],
+    range: async (range, options = {}) => storage.range(range, options),
+  } as Store;
   const entries: Entry[] = [];
   for await (const page of pagesOf(store, prefixRange("task/"))) entries.push(...page.entries);
   const tasks = [...Map.groupBy(entries, ({ key }) => key.split("#")[0] ?? "").values()].flatMap(

@@ -4,26 +4,19 @@
  */
 
 import { listAll } from "../../coordination/follower.ts";
-import { PageReader } from "../../store/page-reader.ts";
-import { firstOfEach } from "../../store/range.ts";
 import { usesSmallSamples } from "../../store/sampling.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { failedRange, nameOfKey, parseFailedKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
+import { nameOfKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, takesFrom } from "../../task/keys/names.ts";
 import { type LiveWorker, readWorkers, slotsOf } from "../../task/read/live-workers.ts";
-import { readOutlines } from "../../task/read/outline.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
-import { sampleScheduled } from "../../task/read/scheduled-sample.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { positionOf } from "../../task/records/position.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
-import type { QueueCounts } from "./queue-counts.ts";
+import { type QueueCounts, scheduledOrFailedQueues } from "./queue-counts.ts";
 import { NO_DEPTH, readDepth, readDepths } from "./queue-depth.ts";
 import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
 
-/** Bounds the reads that look for queues with only failed or scheduled tasks. */
-const READS_MAX = 50;
 /** Most running tasks that are read for one queue. */
 const RUNNING_MAX = 10_000;
 
@@ -90,7 +83,7 @@ export async function viewQueues(
   const configured = [...settings].filter(([, { record }]) => Object.keys(record).length > 0);
   const names = new Set([
     ...depths.keys(),
-    ...(usesSmallSamples(store) ? [] : await failedOrScheduledQueues(store, now)),
+    ...(usesSmallSamples(store) ? [] : await scheduledOrFailedQueues(store, now)),
     ...configured.map(([queue]) => queue),
     ...workers.flatMap(({ queues }) => queues.filter(isQueue)),
     ...running.tasks.map(({ queue }) => queue),
@@ -101,10 +94,12 @@ export async function viewQueues(
 
 /** One queue, even if it has nothing. */
 export async function viewQueue(store: Store, queue: string, now: number): Promise<QueueLoad> {
-  const workers = await readWorkers(store);
-  const running = await listRunning(store, { queue, looks: RUNNING_MAX });
-  const settings = await readQueueSettings(store, queue);
-  const depth = await readDepth(store, queue, mayStartAt(store, now));
+  const [workers, running, settings, depth] = await Promise.all([
+    readWorkers(store),
+    listRunning(store, { queue, looks: RUNNING_MAX }),
+    readQueueSettings(store, queue),
+    readDepth(store, queue, mayStartAt(store, now)),
+  ]);
   return queueViewer(workers, running)(queue, depth, settings);
 }
 
@@ -137,21 +132,4 @@ async function readSettings(store: Store): Promise<Map<string, StoredSettings>> 
       return [nameOfKey(entry.key), { record, revision: entry.modRevision }];
     }),
   );
-}
-
-/** The queues of failed tasks, and of a sample of scheduled ones, which have no index by queue. */
-async function failedOrScheduledQueues(store: Store, now: number): Promise<string[]> {
-  const [failed, { due }] = await Promise.all([
-    firstOfEach(new PageReader(store), failedRange(), READS_MAX),
-    sampleScheduled(store, now, READS_MAX),
-  ]);
-  // If an entry does not name its queue, the task must be read. One of each type has to do.
-  const withoutQueue = due.filter(({ spec, queue }) => !spec && queue === undefined);
-  const oneIdPerType = new Map(withoutQueue.map(({ name, id }) => [name, id]));
-  const tasks = await readOutlines(store, [...oneIdPerType.values()]);
-  return [
-    ...failed.flatMap(({ key }) => parseFailedKey(key)?.queue ?? []),
-    ...due.flatMap(({ spec, queue }) => spec?.queue ?? queue ?? []),
-    ...tasks.flatMap((task) => (task ? positionOf(task.spec, task.state).queue : [])),
-  ];
 }

@@ -64,7 +64,7 @@ const OVERVIEW: View = {
   },
 };
 
-/** Where counting a queue's tasks stops. It is lower than in `queues.list`, as browsers poll. */
+/** Where counting stops without the index. It is lower than in `queues.list`, as browsers poll. */
 const COUNTED_MAX = 1_000;
 
 /** `GET api/queues` */

@@ -45,6 +45,11 @@ export function laneKey(lane: string): string {
   return PREFIX.lane + lane;
 }
 
+/** The part of the directory for one state. */
+export function lanesOfState(state: string): KeyRange {
+  return prefixRange(`${PREFIX.lane}${state}/`);
+}
+
 /** Parses a key of the directory; `undefined` for other keys. */
 export function parseLaneKey(key: string): Lane | undefined {
   const [, state, queue, mixed, name, children] = LANE_KEY.exec(key) ?? [];
@@ -54,6 +59,11 @@ export function parseLaneKey(key: string): Lane | undefined {
 }
 
 const LANE_KEY = /^lane\/([a-z]+)\/([^/]+)\/(\*?)([^/+]+)(\+?)$/;
+
+/** How the keys of a lane's entries begin. */
+export function byLane(lane: string): string {
+  return `${PREFIX.by}${lane}/`;
+}
 
 /** The key of an entry, for a change of state at `ms`. */
 export function byKey(lane: string, ms: number, id: string): string {

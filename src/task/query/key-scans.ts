@@ -1,8 +1,9 @@
 /** Reads the keys of a range without their values: all of them, the first, or the last. */
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { countIn, type KeyRange, pagesOf, prefixEnd } from "../../store/range.ts";
+import { afterKey, countIn, type KeyRange, pagesOf, prefixEnd } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 
 /** {@link lastKeys} reads this many more keys than it needs, rather than count again. */
@@ -19,6 +20,8 @@ export interface TimedRange extends KeyRange {
   /** The text that sorts just before the keys of this millisecond. */
   floorAt(ms: number): string;
   timeOf(key: string): number;
+  /** The latest time of a key. Default: now. */
+  readonly lastMs?: number;
 }
 
 /** The keys of a range, in pages of at most `limit`. They are not of one revision. */
@@ -48,6 +51,23 @@ export async function firstKeys(
   return found;
 }
 
+/** At least `count` keys from one end of a range, ascending, and in whole milliseconds. */
+export async function keysAtEnd(
+  source: ScanSource,
+  range: TimedRange,
+  count: number,
+  isLast: boolean,
+): Promise<Entry[]> {
+  if (isLast) return lastKeys(source, range, count);
+  const first = await firstKeys(source, range, count);
+  const last = first.length < count ? undefined : first.at(-1)?.key;
+  if (last === undefined) return first;
+  const rest = { start: afterKey(last), end: range.floorAt(range.timeOf(last) + 1) };
+  for await (const page of pagesOf(source.store, rest, { keysOnly: true }))
+    first.push(...page.entries);
+  return first;
+}
+
 /**
  * At least the last `count` keys of a range, in ascending order and from the start of a
  * millisecond. Stores read only forwards, so this first bisects the time, by counts.
@@ -62,14 +82,28 @@ export async function lastKeys(
   const head = await store.range(range, { limit: 1, keysOnly: true, count: true });
   const [first] = head.entries;
   if (!first) return [];
-  let [from, until, left] = [range.timeOf(first.key), clock.now() + 1, head.count ?? 0];
-  while (left > count + SPARE_KEYS && until - from > 1) {
-    const middle = Math.floor((from + until) / 2);
+  const { lastMs = clock.now() } = range;
+  let [from, until, left] = [range.timeOf(first.key), lastMs + 1, head.count ?? 0];
+  // The time may be empty for long before its end, so the steps are larger until they meet a key.
+  for (let parts = 16; left > count + SPARE_KEYS && until - from > 1;) {
+    const middle = from + Math.ceil((until - from) / parts);
     const later = await countIn(store, since(middle));
+    if (later > 0) parts = 2;
     if (later < count) until = middle;
     else [from, left] = [middle, later];
   }
   return firstKeys(source, since(from), Infinity);
+}
+
+/** The items whose ranges have a key, at one read each. */
+export async function withEntries<Item>(
+  store: Store,
+  items: readonly Item[],
+  rangeOf: (item: Item) => KeyRange,
+): Promise<Item[]> {
+  const readHead = (item: Item) => store.range(rangeOf(item), { limit: 1, keysOnly: true });
+  const heads = await mapConcurrent(items, readHead);
+  return items.filter((_, index) => heads[index]?.entries.length);
 }
 
 /** The distinct results of `prefixOf` for the keys of a range, at one read each. */
