@@ -22,7 +22,7 @@ import { commitEach } from "../../coordination/commit-bulk.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
-import { type KeyRange, pagesOf } from "../../store/range.ts";
+import { countIn, type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Entry, RangePage, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { changeTask } from "../../task/changes/change.ts";
@@ -30,19 +30,23 @@ import { uniqueDeletes } from "../../task/define/claim.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { taskNameOfHook } from "../../task/keys/hook-names.ts";
-import { dueRange, dueTime, taskKey } from "../../task/keys/keyspace.ts";
+import { dueRange, dueTime, META_KEY, taskKey } from "../../task/keys/keyspace.ts";
+import { byStateRange, parseByKey } from "../../task/keys/lane-keys.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isWorkflowOrStep } from "../../task/records/current.ts";
 import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { byEntry, expectedEntry } from "../../task/records/index-entries.ts";
+import { hasWholeIndex } from "../../task/records/meta.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { ReadyRecord, SpecRecord } from "../../task/records/records.ts";
 import { removePart } from "../../task/removal/remove-part.ts";
 
 /** Tasks per page: as many as a few commits hold. */
 const PAGE = 960;
+/** Reading a task by itself costs about as much as so many entries under `due/`. */
+const ENTRIES_PER_TASK = 20;
 
 interface PurgeQueueOptions {
   readonly includeScheduled: boolean;
@@ -83,6 +87,17 @@ export async function purgeQueue(
     fits: (task) => task.stateRevision <= begin && waitsIn(queue, task),
   });
   if (!includeScheduled) return removed;
+  const fits = (task: StoredTask) => waitsIn(queue, task);
+  if (await hasFewScheduled(store, queue, begin)) {
+    const waitingIn = ({ key }: Entry) => parseByKey(key);
+    await run({
+      range: byStateRange("scheduled", queue),
+      revisionFrom: () => begin,
+      waitingIn,
+      fits,
+    });
+    return removed;
+  }
   // Reads the scheduled tasks of all queues.
   await run({
     range: dueRange(INSTANT_MS_MAX),
@@ -100,9 +115,17 @@ export async function purgeQueue(
       if (due?.spec !== undefined && due.spec.queue !== queue) return undefined;
       return due && { id: due.id, part: due.spec && removeFreshPart(entry, due.spec) };
     },
-    fits: (task) => waitsIn(queue, task),
+    fits,
   });
   return removed;
+}
+
+/** Whether the index of tasks, as of `begin`, is the cheaper way to the queue's scheduled tasks. */
+async function hasFewScheduled(store: Store, queue: string, begin: Revision): Promise<boolean> {
+  const meta = await store.get(META_KEY);
+  if (!meta || meta.modRevision > begin || !hasWholeIndex(meta)) return false;
+  const own = await countIn(store, byStateRange("scheduled", queue));
+  return own === 0 || ENTRIES_PER_TASK * own < (await countIn(store, dueRange(INSTANT_MS_MAX)));
 }
 
 /** Whether a purge leaves the task of this entry. An entry may lack the spec, but not the name. */
@@ -113,7 +136,7 @@ export function staysInPurge(ready: ReadyRecord): boolean {
 interface IndexedTask {
   readonly id: string;
   /** Removes the task. Only set if it has no state yet and the entry holds a copy of its spec. */
-  readonly part: Part | undefined;
+  readonly part?: Part | undefined;
 }
 
 /** Describes one index, and which of its tasks to remove. */

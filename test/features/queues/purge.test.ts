@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { prefixRange } from "../../../src/store/range.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
-import { TroubledStore } from "../../support/troubled-store.ts";
+import { TroubledStore, troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 
 test("purge: removes what waits, leaves what runs, and what is delayed unless it is wanted", async () => {
@@ -106,6 +106,17 @@ test("purge: takes along all that belongs to a task, however it waits", async ()
   expect(await app.queues.purge("q", { confirm: "q", includeScheduled: true })).toBe(6);
   const { entries } = await world.store.range(prefixRange(""));
   expect(entries.filter(({ key }) => !key.startsWith("lane/"))).toEqual(before.entries);
+});
+
+test("purge: does not read the scheduled tasks of a far larger queue", async () => {
+  await using world = createWorld();
+  const { app, store } = await troubledApp(world, [], { beat: false });
+  await app.tasks.enqueueMany("any", Array(500).fill({}), { queue: "other", in: "1h" });
+  await app.tasks.enqueueMany("any", Array(3).fill({}), { queue: "q", in: "2h" });
+  const before = store.entriesRead;
+  expect(await app.queues.purge("q", { confirm: "q", includeScheduled: true })).toBe(3);
+  expect(store.entriesRead - before).toBeLessThan(30);
+  expect(await app.queues.list()).toMatchObject([{ queue: "other", scheduled: 500 }]);
 });
 
 test("purge: without the queue's name once more removes nothing", async () => {
