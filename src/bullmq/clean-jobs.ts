@@ -22,7 +22,8 @@ export async function cleanJobs(
   const ids: string[] = [];
   if (isByAge) await queue.trimmer.flush();
   queue.lists.forget();
-  for await (const tasks of queue.lists.batches(type, { to: isByAge ? countMax : Infinity })) {
+  const slice = isByAge ? { to: countMax, endedBy: Math.floor(newest) } : {};
+  for await (const tasks of queue.lists.batches(type, slice)) {
     const old = tasks.filter(isOld).slice(0, countMax - ids.length);
     for (const { id, input } of await queue.removeAll(old)) {
       ids.push(queue.jobId(id, jobInputOf(input)));

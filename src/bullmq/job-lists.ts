@@ -2,7 +2,7 @@
 import type { App, TaskView } from "../index.ts";
 import { invalid } from "./refusals.ts";
 import { GETS_LIMIT, isRemoved, STATES_OF_TYPE, stateOf } from "./stored-job.ts";
-import type { JobType } from "./types.ts";
+import type { FinishedStatus, JobType } from "./types.ts";
 
 type Sets = ReturnType<App["tasks"]["sets"]>;
 type SetName = Parameters<Sets["count"]>[0];
@@ -40,7 +40,7 @@ export class JobLists {
     this.#sets = app.tasks.sets({ queue: key, prefix, pendingDuring });
   }
 
-  /** How long to pause between lists of ended jobs; 0 while the queue is small. */
+  /** How long to pause between lists of ended jobs; 0 with the index, or in a small queue. */
   get pauseMs(): number {
     return this.#sets.pauseMs;
   }
@@ -53,6 +53,18 @@ export class JobLists {
   /** Whether a job is waiting or prioritized. */
   hasWaiting(): Promise<boolean> {
     return this.#sets.hasPending();
+  }
+
+  /** The tasks of the jobs that have ended up to this one, without the newest `kept` of them. */
+  async surplus(
+    status: FinishedStatus,
+    id: string,
+    endedAt: number,
+    kept: number,
+  ): Promise<string[] | undefined> {
+    // The job itself may be gone, or have ended again. Then the times of the others decide.
+    const ms = Math.min(Number((await this.#app.tasks.get(id))?.finishedAt ?? endedAt), endedAt);
+    return this.#sets.surplus(status === "failed" ? "unsuccessful" : "succeeded", { id, ms }, kept);
   }
 
   /** The ids of the jobs' tasks. */

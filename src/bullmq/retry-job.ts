@@ -29,7 +29,7 @@ export async function retryJobs(
   };
   await trimmer.flush();
   lists.forget();
-  for await (const tasks of lists.batches(status)) {
+  for await (const tasks of lists.batches(status, { endedBy: Math.floor(timestamp) })) {
     const due = tasks.filter(({ finishedAt }) => Number(finishedAt) <= timestamp);
     tried += due.length;
     await changeAll(due, (task) => retryJob(app, task).catch(note));

@@ -1,12 +1,13 @@
 /**
  * Removes the ended jobs beyond a `count`, and those beyond a Worker's `age`. etask's own cap would
- * count successes and failures together. A pass lists the ids of all that are kept, so passes are
- * spaced out. It reads only the jobs that it removes, a few at a time.
+ * count successes and failures together. A pass has the store count those that are kept, so passes
+ * are spaced out. It reads only the jobs that it removes, a few at a time.
  */
 import { systemClock } from "../base/time/clock.ts";
 import { type CancelTimer, isEtaskError, type TaskView } from "../index.ts";
 import type { JobLists } from "./job-lists.ts";
 import type { FinishedStatus, KeepJobs } from "./types.ts";
+import { scanSurplus } from "./unindexed-surplus.ts";
 
 const PAUSE_MS_MIN = 1_000;
 /** After these errors, a request is tried again. */
@@ -55,7 +56,7 @@ export class JobTrimmer {
     return pass;
   }
 
-  /** Like {@link flush}, unless the queue is large. For calls that may come many times a second. */
+  /** Like {@link flush}, unless that needs a long scan. For calls that come very often. */
   async flushIfSmall(): Promise<void> {
     if (this.#queue.lists.pauseMs === 0) await this.flush();
   }
@@ -86,35 +87,24 @@ export class JobTrimmer {
     if (this.#pending.get(key) === request) this.#pending.delete(key);
   }
 
-  async #trim(request: TrimRequest): Promise<void> {
+  async #trim({ status, keep, taskId, endedAt }: TrimRequest): Promise<void> {
     const { lists } = this.#queue;
-    const { status, keep, endedAt } = request;
     const { count = Infinity, age = Infinity } = keep;
-    const ids = await this.#endedUntil(request);
-    const surplus = ids.splice(0, Math.max(0, ids.length - Math.ceil(count)));
+    const request = [status, taskId, endedAt, Math.ceil(count)] as const;
+    const surplus =
+      count === Infinity
+        ? []
+        : ((await lists.surplus(...request)) ?? (await scanSurplus(lists, ...request)));
     for await (const tasks of lists.read(status, [surplus])) {
       // A job may have been retried, and have ended again, since it was listed.
       await this.#queue.removeAll(tasks.filter((task) => Number(task.finishedAt) <= endedAt));
     }
     if (age === Infinity) return;
-    for await (const tasks of lists.read(status, [ids])) {
-      const old = tasks.filter((task) => Number(task.finishedAt) < endedAt - age * 1_000);
+    const endedBy = Math.ceil(endedAt - age * 1_000) - 1;
+    for await (const tasks of lists.batches(status, { endedBy })) {
+      const old = tasks.filter((task) => Number(task.finishedAt) <= endedBy);
       await this.#queue.removeAll(old);
       if (old.length < tasks.length) return;
     }
-  }
-
-  /** The ids of the request's job and of those that have ended before it, the oldest first. */
-  async #endedUntil({ status, taskId, endedAt }: TrimRequest): Promise<string[]> {
-    const { lists } = this.#queue;
-    const ids = await lists.ids(status);
-    const own = ids.lastIndexOf(taskId);
-    // The job itself may be gone, or have ended again. Then the times of the others decide.
-    const newestFirst = own < 0 ? ids.toReversed() : ids.slice(0, own + 1).reverse();
-    for await (const tasks of lists.read(status, [newestFirst])) {
-      const last = tasks.find(({ finishedAt }) => Number(finishedAt) <= endedAt);
-      if (last) return ids.slice(0, ids.lastIndexOf(last.id) + 1);
-    }
-    return [];
   }
 }

@@ -39,7 +39,7 @@ export async function withFilledEntries(
 
 function namesOwnKey({ value }: Entry): boolean {
   const record = readExpire(value);
-  return record?.listed !== undefined && record.ids === undefined;
+  return (record?.ids ? record.endedAt : record?.listed) !== undefined;
 }
 
 /** A revision after which no upgrade has written an entry. */

@@ -20,6 +20,7 @@ import {
   mayHaveSteps,
   taskKey,
 } from "../../task/keys/keyspace.ts";
+import { byKey, laneOf } from "../../task/keys/lane-keys.ts";
 import { isId } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeExpire } from "../../task/records/decode.ts";
@@ -70,11 +71,16 @@ export function sweepParts(entry: Entry): Part[] {
   // Only this entry lists its tasks, so a damaged one is left for an operator.
   const record = readOr(entry, decodeExpire);
   if (!record?.ids) return [];
-  const tasks = record.ids.map((listed) => ({
+  const tasks = record.ids.map((listed, index) => ({
     guards: [keyUnchanged(taskKey(listed, "state"), modRevision)],
-    writes: taskDeletes(listed, record),
+    writes: [...taskDeletes(listed, record), ...ownEntryDeletes(record, listed, index)],
   }));
   return [{ guards, writes: [del(key), ...listedDeletes(record)] }, ...tasks];
+}
+
+function ownEntryDeletes({ queue, name, endedAt }: ExpireRecord, id: string, index: number) {
+  const at = endedAt?.[index];
+  return name && at !== undefined ? [del(byKey(laneOf("succeeded", queue, name), at, id))] : [];
 }
 
 function listedDeletes(record: ExpireRecord | undefined): Write[] {

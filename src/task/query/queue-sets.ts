@@ -4,22 +4,33 @@
  *
  * | set | its cost grows with |
  * |---|---|
- * | pending, running | the position asked for |
- * | unsuccessful | the same, and a scan for cancelled and expired tasks |
- * | scheduled | the scheduled tasks of all queues |
- * | succeeded | all tasks of the queue |
+ * | pending, running, succeeded, unsuccessful | the position asked for |
+ * | scheduled | the same among those of all queues, and at most the queue's own |
+ *
+ * A store without the index of tasks needs scans for ended and scheduled tasks (`unindexed/`).
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { PastStore } from "../../store/past-store.ts";
+import { META_KEY } from "../keys/keyspace.ts";
 import { readyRange } from "../keys/ready-keys.ts";
-import { EndedSets } from "./ended-sets.ts";
+import { currentRevision } from "../read/current-revision.ts";
+import { hasWholeIndex } from "../records/meta.ts";
+import { endedSet } from "./ended-lanes.ts";
+import type { TimePosition } from "./listing.ts";
 import type { QueueScope, SetMember, TaskSet } from "./task-set.ts";
 import { pendingSet, runningSet, type ShortSnooze, scheduledSet } from "./unfinished-sets.ts";
+import { EndedSets } from "./unindexed/ended-sets.ts";
+import { scanScheduled } from "./unindexed/scheduled-set.ts";
 
 const IDS_AT_ONCE = 64;
+const ENDED_STATES = {
+  succeeded: ["succeeded"],
+  unsuccessful: ["failed", "cancelled", "expired"],
+} as const;
 
 /** Each task is in one set. `pending` has those of the highest priority. */
-export type SetName =
-  "pending" | "pendingLower" | "scheduled" | "running" | "succeeded" | "unsuccessful";
+export type SetName = "pending" | "pendingLower" | "scheduled" | "running" | EndedName;
+type EndedName = keyof typeof ENDED_STATES;
 
 /** Which tasks to count and list. */
 export interface QueueSetsOptions extends Pick<QueueScope, "queue" | "prefix"> {
@@ -31,35 +42,30 @@ export interface SetSlice {
   readonly from?: number;
   readonly to?: number;
   readonly reverse?: boolean;
+  /** Tasks that have ended after this time may be left out. */
+  readonly endedBy?: number;
 }
 
-/** The sets of one queue. Keep it between calls, because it remembers what it has read. */
+/** The sets of one queue. Keep it between calls, because it remembers what it has scanned. */
 export class QueueSets {
   readonly #scope: QueueScope;
-  readonly #ended: EndedSets;
-  readonly #sets: Readonly<Record<SetName, TaskSet>>;
+  readonly #snooze: ShortSnooze;
+  readonly #scans: EndedSets;
 
   constructor(scope: QueueScope, pendingDuring: ShortSnooze) {
     this.#scope = scope;
-    this.#ended = new EndedSets(scope);
-    this.#sets = {
-      pending: pendingSet(scope, "highest", pendingDuring),
-      pendingLower: pendingSet(scope, "lower", pendingDuring),
-      scheduled: scheduledSet(scope, pendingDuring),
-      running: runningSet(scope),
-      succeeded: this.#ended.succeeded,
-      unsuccessful: this.#ended.unsuccessful,
-    };
+    this.#snooze = pendingDuring;
+    this.#scans = new EndedSets(scope);
   }
 
-  /** How long to pause between scans of ended tasks; 0 while the queue is small. */
+  /** How long to pause between scans of ended tasks; 0 with the index, or in a small queue. */
   get pauseMs(): number {
-    return this.#ended.reuseMs;
+    return this.#scans.reuseMs;
   }
 
-  /** In a large queue, a count of ended tasks may be {@link pauseMs} old. */
-  count(name: SetName): Promise<number> {
-    return this.#sets[name].count();
+  /** A count of ended tasks may be {@link pauseMs} old. */
+  async count(name: SetName): Promise<number> {
+    return (await this.#setOf(name)).count();
   }
 
   /** Whether a task of any priority is pending, apart from those in a short snooze. */
@@ -70,18 +76,52 @@ export class QueueSets {
 
   /** Ids in small batches, the oldest or the next to run first. Each may have changed since. */
   async *ids(name: SetName, slice: SetSlice = {}): AsyncGenerator<string[], void> {
-    const members = await membersOf(this.#sets[name], slice);
-    const idOf = async (member: SetMember) => (typeof member === "string" ? member : member());
+    const members = await membersOf(await this.#setOf(name, slice.endedBy), slice);
     for (let start = 0; start < members.length; start += IDS_AT_ONCE) {
-      const ids = await mapConcurrent(members.slice(start, start + IDS_AT_ONCE), idOf);
-      yield ids.filter((id) => id !== undefined);
+      yield await idsOf(members.slice(start, start + IDS_AT_ONCE));
     }
+  }
+
+  /**
+   * The tasks that have ended up to `last`, without the newest `kept` of them. If that task is not
+   * in the set, its whole millisecond counts. `undefined` if the store lacks the index.
+   */
+  async surplus(name: EndedName, last: TimePosition, kept: number): Promise<string[] | undefined> {
+    if (!(await this.#hasIndex())) return undefined;
+    // At one revision, so that no task is taken in place of one that somebody else has removed.
+    const lanes = new PastStore(this.#scope.store, () => currentRevision(this.#scope.store));
+    const set = endedSet(this.#scope, ENDED_STATES[name], last.ms, lanes);
+    const later = Math.max(0, (await idsOf(await set.first(1, true))).indexOf(last.id));
+    return idsOf(await membersOf(set, { to: Math.max(0, (await set.count()) - later - kept) }));
   }
 
   /** Makes the next counts current. For a caller that has changed ended tasks. */
   forget(): void {
-    this.#ended.forget();
+    this.#scans.forget();
   }
+
+  async #setOf(name: SetName, endedBy?: number): Promise<TaskSet> {
+    const [scope, snooze] = [this.#scope, this.#snooze];
+    if (name === "running") return runningSet(scope);
+    if (name === "pending") return pendingSet(scope, "highest", snooze);
+    if (name === "pendingLower") return pendingSet(scope, "lower", snooze);
+    const hasIndex = await this.#hasIndex();
+    if (name === "scheduled") return (hasIndex ? scheduledSet : scanScheduled)(scope, snooze);
+    return hasIndex ? endedSet(scope, ENDED_STATES[name], endedBy) : this.#scans[name];
+  }
+
+  async #hasIndex(): Promise<boolean> {
+    const hasIndex = hasWholeIndex(await this.#scope.store.get(META_KEY));
+    if (hasIndex) this.#scans.reuseMs = 0;
+    return hasIndex;
+  }
+}
+
+async function idsOf(members: readonly SetMember[]): Promise<string[]> {
+  const ids = await mapConcurrent(members, async (each) =>
+    typeof each === "string" ? each : each(),
+  );
+  return ids.filter((id) => id !== undefined);
 }
 
 /** Reads from the end from which the positions count. */

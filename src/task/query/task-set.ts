@@ -1,7 +1,8 @@
 /** What the parts of `queue-sets.ts` have in common. */
+import type { Revision } from "../../store/store.ts";
 import type { ScanSource } from "./key-scans.ts";
 
-/** A queue that has only tasks whose ids begin with `prefix`, and all of those. */
+/** A queue of one task type, which has its name. It has all ids that begin with `prefix`. */
 export interface QueueScope extends ScanSource {
   readonly queue: string;
   readonly prefix: string;
@@ -13,8 +14,22 @@ export type SetMember = string | (() => Promise<string | undefined>);
 /** Some tasks of a queue, in an order. A task that changes during a call may be missed. */
 export interface TaskSet {
   count(): Promise<number>;
-  /** The first `count` members, or fewer if there are no more. With `reverse`, from the last. */
+  /** At least the first `count` members, if there are so many. With `reverse`, from the last. */
   first(count: number, reverse: boolean): Promise<SetMember[]>;
+}
+
+/** A task that has ended, with the revisions of its end, first start and enqueue. */
+export interface EndRevisions {
+  readonly id: string;
+  readonly revision: Revision;
+  readonly started: Revision;
+  readonly created: Revision;
+}
+
+/** Tasks that have ended in one commit are in the order of their starts, and then of their age. */
+export function byRevisions(a: EndRevisions, b: EndRevisions): number {
+  const byAge = a.created - b.created || byText(a.id, b.id);
+  return a.revision - b.revision || a.started - b.started || byAge;
 }
 
 /** Whether the id is that of a top-level task of the scope. A step adds a slash to its parent's. */

@@ -3,26 +3,39 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { countIn, type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
-import { dueRange, idOfDueKey, taskKey, tasksRange } from "../keys/keyspace.ts";
+import { dueRange, dueTime, idOfDueKey, taskKey } from "../keys/keyspace.ts";
+import { byLane, laneOf, parseByKey } from "../keys/lane-keys.ts";
+import { allSubqueuesRange } from "../keys/limit-keys.ts";
 import { PRIORITY_MAX } from "../keys/names.ts";
 import {
   priorityTextIn,
   priorityTextOf,
   readyOrder,
-  readyRange,
   SEQUENCE_LENGTH,
   sequenceFloor,
   sequenceTime,
+  shardsOf,
 } from "../keys/ready-keys.ts";
+import { readOutlines } from "../read/outline.ts";
 import { listRunning } from "../read/running-view.ts";
 import { readOr } from "../read/task-reader.ts";
+import { currentState } from "../records/current.ts";
 import { decodeDue, decodeReady, decodeState } from "../records/decode.ts";
-import { firstKeys, keyPages, lastKeys, prefixesIn, type TimedRange } from "./key-scans.ts";
+import { firstKeys, lastKeys, prefixesIn, type TimedRange, withEntries } from "./key-scans.ts";
 import { byTime } from "./listing.ts";
 import { byText, firstSorted, isInScope, type QueueScope, type TaskSet } from "./task-set.ts";
 
 /** Most due keys, of all queues, among which a {@link ShortSnooze} is looked for. */
 const DUE_SOON_MAX = 1_000;
+/** Reading a task costs about as much as so many keys. */
+const KEYS_PER_TASK = 20;
+
+const ALL_DUE: TimedRange = {
+  ...dueRange(INSTANT_MS_MAX),
+  lastMs: INSTANT_MS_MAX,
+  floorAt: (ms) => dueRange(ms - 1).end,
+  timeOf: (key) => dueTime(key) ?? 0,
+};
 
 /** A snooze during which a task counts as pending. It lasts at most `ms`. */
 export interface ShortSnooze {
@@ -76,19 +89,21 @@ export function pendingSet(scope: QueueScope, wanted: Priorities, snooze: ShortS
 /** The keys of these priorities in each shard or subqueue that has tasks, a *lane*. */
 async function lanesOf({ store, queue }: QueueScope, wanted: Priorities): Promise<KeyRange[]> {
   const highest = priorityTextOf({ queue, priority: PRIORITY_MAX, sequence: "" });
-  return (await prefixesIn(store, readyRange(queue), laneOf)).map((lane) => {
+  const subqueues = await prefixesIn(store, allSubqueuesRange(queue), shardOf);
+  const ranges = [...shardsOf(queue).map(({ prefix }) => prefix), ...subqueues].map((lane) => {
     const range = prefixRange(lane + highest);
     return wanted === "highest" ? range : { start: range.end, end: prefixEnd(lane) };
   });
+  return withEntries(store, ranges, (range) => range);
 }
 
-function laneOf(key: string): string {
+function shardOf(key: string): string {
   return key.slice(0, -readyOrder(key).length);
 }
 
 /** At least the last `count` keys of a lane, in which only each priority is sorted by time. */
 async function lastOfLane(scope: QueueScope, lane: KeyRange, count: number): Promise<Entry[]> {
-  const priorityOf = (key: string) => laneOf(key) + priorityTextIn(readyOrder(key));
+  const priorityOf = (key: string) => shardOf(key) + priorityTextIn(readyOrder(key));
   let found: Entry[] = [];
   for (const prefix of (await prefixesIn(scope.store, lane, priorityOf)).reverse()) {
     const range: TimedRange = {
@@ -102,7 +117,11 @@ async function lastOfLane(scope: QueueScope, lane: KeyRange, count: number): Pro
   return found;
 }
 
-async function snoozedTasks(scope: QueueScope, { reason, ms }: ShortSnooze): Promise<Snoozed[]> {
+/** The tasks that are in a short snooze. */
+export async function snoozedTasks(
+  scope: QueueScope,
+  { reason, ms }: ShortSnooze,
+): Promise<Snoozed[]> {
   const { store, clock } = scope;
   const soon = await firstKeys(scope, dueRange(clock.now() + ms), DUE_SOON_MAX);
   const found = await mapConcurrent(soon, async ({ key }) => {
@@ -117,30 +136,39 @@ async function snoozedTasks(scope: QueueScope, { reason, ms }: ShortSnooze): Pro
   return found.flat();
 }
 
-/** The scheduled tasks by their due times. Their index has the keys of all queues. */
+/**
+ * The scheduled tasks by their due times. Only `due/` has that order, but it mixes all queues. So
+ * if few of its keys are the queue's, the tasks themselves are read and sorted.
+ */
 export function scheduledSet(scope: QueueScope, snooze: ShortSnooze): TaskSet {
-  async function* pages() {
-    if ((await firstKeys(scope, tasksRange(scope.prefix), 1)).length === 0) return;
-    const pending = new Set((await snoozedTasks(scope, snooze)).map(({ id }) => id));
-    for await (const entries of keyPages(scope, dueRange(INSTANT_MS_MAX))) {
-      const ids = entries.map(({ key }) => idOfDueKey(key));
-      yield ids.filter((id): id is string => isInScope(scope, id) && !pending.has(id));
-    }
-  }
+  const { store, queue } = scope;
+  const lane = prefixRange(byLane(laneOf("scheduled", queue, queue)));
+  const sortedByTasks = async (reverse: boolean) => {
+    const keys = await firstKeys(scope, lane, Infinity);
+    const ids = keys.flatMap(({ key }) => parseByKey(key)?.id ?? []);
+    const tasks = await readOutlines(store, ids);
+    const due = tasks.flatMap((task) =>
+      task ? { id: task.id, ms: currentState(task.spec, task.state).dueAt ?? 0 } : [],
+    );
+    return firstSorted(due, byTime, Infinity, reverse).map(({ id }) => id);
+  };
   return {
     async count() {
-      let count = 0;
-      for await (const ids of pages()) count += ids.length;
-      return count;
+      const snoozed = await snoozedTasks(scope, snooze);
+      return Math.max(0, (await countIn(store, lane)) - snoozed.length);
     },
     async first(count, reverse) {
-      const found: string[] = [];
-      for await (const ids of pages()) {
-        if (found.push(...ids) < count) continue;
-        if (!reverse) return found.slice(0, count);
-        found.splice(0, found.length - count);
+      const pending = new Set((await snoozedTasks(scope, snooze)).map(({ id }) => id));
+      const isWanted = (id: string | undefined): id is string =>
+        isInScope(scope, id) && !pending.has(id);
+      const own = await countIn(store, lane);
+      for (let size = Math.min(count, own); size < KEYS_PER_TASK * own; size *= 4) {
+        const keys = await (reverse ? lastKeys : firstKeys)(scope, ALL_DUE, size);
+        const ids = keys.map(({ key }) => idOfDueKey(key)).filter(isWanted);
+        const isEnough = ids.length >= Math.min(count, own) || keys.length < size;
+        if (isEnough) return reverse ? ids.reverse() : ids;
       }
-      return reverse ? found.reverse() : found;
+      return (await sortedByTasks(reverse)).filter(isWanted);
     },
   };
 }

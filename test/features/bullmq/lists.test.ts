@@ -7,44 +7,49 @@ import { defineTask } from "../../../src/index.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { createWorld } from "../../support/world.ts";
 import { checkAgreement, expectJobs } from "./lists/agreement.ts";
-import { HOUR, idsOf, openCounted } from "./lists/counted.ts";
+import { HOUR, idsOf, LAYOUTS, openCounted } from "./lists/counted.ts";
 import { gate, next } from "./quick.ts";
 
 /** More than a ready or due entry copies. */
 const DATA = "x".repeat(5_000);
 const asText = (text: string) => text as unknown as number;
 
-test("bullmq: lists, counts and states of jobs agree", () => checkAgreement("memory:"));
+test.each(LAYOUTS)("bullmq, layout %i: lists, counts and states of jobs agree", (layout) =>
+  checkAgreement("memory:", layout),
+);
 
-test("bullmq: pages read only their jobs, and counts read none", async () => {
-  await using counted = await openCounted();
-  const { store, queue, add, end } = counted;
-  await end("completed", 200, DATA);
-  await end("failed", 200, DATA);
-  await add(200, { delay: HOUR }, DATA);
-  await add(200, { priority: 2 }, DATA);
-  await add(200, {}, DATA);
-  const counts = await store.cost(() => queue.getJobCounts());
-  const types: JobType[] = ["completed", "failed", "delayed", "prioritized", "waiting"];
-  expect(counts.result).toMatchObject(Object.fromEntries(types.map((type) => [type, 200])));
-  expect(counts.bytes).toBeLessThan(DATA.length);
-  for (const type of types) {
-    for (const asc of [true, false]) {
-      const all = idsOf(await queue.getJobs(type, 0, -1, asc));
-      for (const start of [0, 180, -10]) {
-        const page = await store.cost(() => queue.getJobs(type, start, start + 4, asc));
-        expect(idsOf(page.result)).toEqual(all.slice(start, start + 5));
-        expect(page.bytes).toBeLessThan(10 * DATA.length);
+test.each(LAYOUTS)(
+  "bullmq, layout %i: pages read only their jobs, and counts read none",
+  async (layout) => {
+    await using counted = await openCounted({ layout });
+    const { store, queue, add, end } = counted;
+    await end("completed", 200, DATA);
+    await end("failed", 200, DATA);
+    await add(200, { delay: HOUR }, DATA);
+    await add(200, { priority: 2 }, DATA);
+    await add(200, {}, DATA);
+    const counts = await store.cost(() => queue.getJobCounts());
+    const types: JobType[] = ["completed", "failed", "delayed", "prioritized", "waiting"];
+    expect(counts.result).toMatchObject(Object.fromEntries(types.map((type) => [type, 200])));
+    expect(counts.bytes).toBeLessThan(DATA.length);
+    for (const type of types) {
+      for (const asc of [true, false]) {
+        const all = idsOf(await queue.getJobs(type, 0, -1, asc));
+        for (const start of [0, 180, -10]) {
+          const page = await store.cost(() => queue.getJobs(type, start, start + 4, asc));
+          expect(idsOf(page.result)).toEqual(all.slice(start, start + 5));
+          expect(page.bytes).toBeLessThan(10 * DATA.length);
+        }
       }
     }
-  }
-  const cleaned = await store.cost(() => queue.clean(0, 2, "completed"));
-  expect([cleaned.result.length, cleaned.bytes < 8 * DATA.length]).toEqual([2, true]);
-  expect((await store.cost(() => queue.clean(HOUR, 0))).bytes).toBeLessThan(3 * DATA.length);
-});
+    const cleaned = await store.cost(() => queue.clean(0, 2, "completed"));
+    expect([cleaned.result.length, cleaned.bytes < 8 * DATA.length]).toEqual([2, true]);
+    expect((await store.cost(() => queue.clean(HOUR, 0))).bytes).toBeLessThan(3 * DATA.length);
+  },
+);
 
-test("bullmq: a job that is cancelled during a count is not taken for completed", async () => {
-  await using counted = await openCounted();
+test("bullmq, layout 3: a job that is cancelled during a count is not taken for completed", async () => {
+  await using counted = await openCounted({ layout: 3 });
   const { app, store, queue } = counted;
   await queue.add("n", {}, { jobId: "late" });
   let hasReadIndexes = false;
@@ -135,50 +140,59 @@ test("bullmq: bulk methods change the first jobs before they read the last", asy
   expect(await queue.getJobCounts()).toMatchObject(counts);
 });
 
-test("bullmq: the trimmer does not read the jobs that it keeps", async () => {
-  await using counted = await openCounted();
-  const { store, queue, work, end } = counted;
-  await end("completed", 200, DATA);
-  const { id } = await queue.add("n", {}, { removeOnComplete: 199 });
-  const worker = work(async () => {});
-  const { bytes } = await store.cost(() => next(worker, "completed").then(() => worker.close()));
-  expect(bytes).toBeLessThan(10 * DATA.length);
-  expect(await queue.getCompletedCount()).toBe(199);
-  expect(idsOf(await queue.getCompleted(0, 0))).toEqual([id]);
-});
+test.each(LAYOUTS)(
+  "bullmq, layout %i: the trimmer does not read the jobs that it keeps",
+  async (layout) => {
+    await using counted = await openCounted({ layout });
+    const { store, queue, work, end } = counted;
+    await end("completed", 200, DATA);
+    const { id } = await queue.add("n", {}, { removeOnComplete: 199 });
+    const worker = work(async () => {});
+    const { bytes } = await store.cost(() => next(worker, "completed").then(() => worker.close()));
+    expect(bytes).toBeLessThan(10 * DATA.length);
+    expect(await queue.getCompletedCount()).toBe(199);
+    expect(idsOf(await queue.getCompleted(0, 0))).toEqual([id]);
+  },
+);
 
-test("bullmq: an age removes only the older jobs, also if the last job is gone", async () => {
-  await using counted = await openCounted();
-  const { queue, end } = counted;
-  await end("completed", 3);
-  const oldest = (await queue.getCompleted(0, 0))[0]?.finishedOn ?? 0;
-  await expect.poll(Date.now).toBeGreaterThan(oldest);
-  await end("completed", 2);
-  const young = idsOf(await queue.getCompleted(0, 1));
-  const endedAt = oldest + 1 + HOUR;
-  const request = { status: "completed", keep: { age: 3_600 }, taskId: "gone", endedAt } as const;
-  await queue.use(async ({ trimmer }) => trimmer.request(request, () => {}));
-  expect(idsOf(await queue.getCompleted())).toEqual(young);
-});
+test.each(LAYOUTS)(
+  "bullmq, layout %i: an age removes only the older jobs, also if the last job is gone",
+  async (layout) => {
+    await using counted = await openCounted({ layout });
+    const { queue, end } = counted;
+    await end("completed", 3);
+    const oldest = (await queue.getCompleted(0, 0))[0]?.finishedOn ?? 0;
+    await expect.poll(Date.now).toBeGreaterThan(oldest);
+    await end("completed", 2);
+    const young = idsOf(await queue.getCompleted(0, 1));
+    const endedAt = oldest + 1 + HOUR;
+    const request = { status: "completed", keep: { age: 3_600 }, taskId: "gone", endedAt } as const;
+    await queue.use(async ({ trimmer }) => trimmer.request(request, () => {}));
+    expect(idsOf(await queue.getCompleted())).toEqual(young);
+  },
+);
 
-test("bullmq: getJob does not wait for the trimmer, which goes on after an outage", async () => {
-  await using counted = await openCounted();
-  const { app, store, queue, work, end, errors } = counted;
-  await end("completed", 2);
-  const [oldest] = await queue.getCompleted(-1, -1);
-  const [scanning, outage] = [gate(), gate()];
-  store.beforeRange = async ({ start }) => {
-    if (start !== "task/bull-mail.") return;
-    store.beforeRange = async () => {};
-    scanning.pass();
-    await outage.passed;
-    throw new StoreUnavailableError("The store is down.", "no");
-  };
-  const { id = "" } = await queue.add("n", {}, { removeOnComplete: 1 });
-  work(async () => {});
-  await scanning.passed;
-  expect(await queue.getJobState(id)).toBe("completed");
-  outage.pass();
-  await expect.poll(() => app.tasks.get(`bull-mail.${oldest?.id}`)).toBeUndefined();
-  expect(errors).toMatchObject([{ code: "STORE_UNAVAILABLE" }]);
-});
+test.each(LAYOUTS)(
+  "bullmq, layout %i: getJob does not wait for the trimmer, which goes on after an outage",
+  async (layout) => {
+    await using counted = await openCounted({ layout });
+    const { app, store, queue, work, end, errors } = counted;
+    await end("completed", 2);
+    const [oldest] = await queue.getCompleted(-1, -1);
+    const [scanning, outage] = [gate(), gate()];
+    store.beforeRange = async ({ start }) => {
+      if (start !== "task/bull-mail." && !start.startsWith("by/succeeded/")) return;
+      store.beforeRange = async () => {};
+      scanning.pass();
+      await outage.passed;
+      throw new StoreUnavailableError("The store is down.", "no");
+    };
+    const { id = "" } = await queue.add("n", {}, { removeOnComplete: 1 });
+    work(async () => {});
+    await scanning.passed;
+    expect(await queue.getJobState(id)).toBe("completed");
+    outage.pass();
+    await expect.poll(() => app.tasks.get(`bull-mail.${oldest?.id}`)).toBeUndefined();
+    expect(errors).toMatchObject([{ code: "STORE_UNAVAILABLE" }]);
+  },
+);

@@ -59,8 +59,8 @@ async function processJob(job: Job): Promise<unknown> {
   return "ok";
 }
 
-export async function checkAgreement(url: string): Promise<void> {
-  await using counted = await openCounted(url, [child]);
+export async function checkAgreement(url: string, layout: 3 | 4 = 4): Promise<void> {
+  await using counted = await openCounted({ url, tasks: [child], layout });
   const { app, queue, queueOf, work } = counted;
   await app.createWorker({ queues: ["default"] }).start();
   const add = (jobId: string, opts = {}) => queue.add("n", {}, { jobId, ...opts });

@@ -9,6 +9,7 @@ import type { Part } from "../../../../src/store/part.ts";
 import { PassingStore } from "../../../../src/store/passing-store.ts";
 import { type KeyRange, sizeOf } from "../../../../src/store/range.ts";
 import type { RangeOptions } from "../../../../src/store/store.ts";
+import { useThirdLayout } from "../../../support/first-layout.ts";
 import { next } from "../quick.ts";
 
 export const HOUR = 3_600_000;
@@ -49,8 +50,17 @@ export class CountingStore extends PassingStore {
   }
 }
 
-export async function openCounted(url = "memory:", tasks: AppOptions["tasks"] = []) {
+/** Without the index of tasks, and with it. */
+export const LAYOUTS = [3, 4] as const;
+
+interface CountedOptions extends Pick<AppOptions, "tasks"> {
+  readonly url?: string;
+  readonly layout?: (typeof LAYOUTS)[number];
+}
+
+export async function openCounted({ url = "memory:", tasks = [], layout }: CountedOptions = {}) {
   const below = await openStore(url, { clock: systemClock, random: systemRandom });
+  if (layout === 3) await useThirdLayout(below);
   const store = new CountingStore(below);
   const app = await createApp({ store, tasks, logger: false });
   const opened: { close(force?: boolean): Promise<void> }[] = [];

@@ -9,14 +9,14 @@
  * `expire/` and `due/` mix all queues. If that makes them much longer than the queue's own keys,
  * their scan is given up, and every state is in doubt.
  */
-import { remember } from "../../base/collections/remember.ts";
-import { INSTANT_MS_MAX } from "../../base/time/date.ts";
-import { readBounded } from "../../store/bounded-reads.ts";
-import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, countIn, inRange, type KeyRange, prefixRange } from "../../store/range.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
-import { MARKERS } from "../compat-levels.ts";
-import { PREFIX } from "../keys/families.ts";
+import { remember } from "../../../base/collections/remember.ts";
+import { INSTANT_MS_MAX } from "../../../base/time/date.ts";
+import { readBounded } from "../../../store/bounded-reads.ts";
+import { PageReader } from "../../../store/page-reader.ts";
+import { afterKey, countIn, inRange, type KeyRange, prefixRange } from "../../../store/range.ts";
+import type { Entry, Revision, Store } from "../../../store/store.ts";
+import { MARKERS } from "../../compat-levels.ts";
+import { PREFIX } from "../../keys/families.ts";
 import {
   dueRange,
   expireKey,
@@ -30,15 +30,15 @@ import {
   parseTaskKey,
   taskKey,
   tasksRange,
-} from "../keys/keyspace.ts";
-import { readyRange } from "../keys/ready-keys.ts";
-import { currentRevision } from "../read/current-revision.ts";
-import { listInFlightIds } from "../read/running-view.ts";
-import { readOr } from "../read/task-reader.ts";
-import { decodeState } from "../records/decode.ts";
-import { isFinal } from "../records/state.ts";
-import { keyPages } from "./key-scans.ts";
-import { isInScope, type QueueScope } from "./task-set.ts";
+} from "../../keys/keyspace.ts";
+import { readyRange } from "../../keys/ready-keys.ts";
+import { currentRevision } from "../../read/current-revision.ts";
+import { listInFlightIds } from "../../read/running-view.ts";
+import { readOr } from "../../read/task-reader.ts";
+import { decodeState } from "../../records/decode.ts";
+import { isFinal } from "../../records/state.ts";
+import { keyPages } from "../key-scans.ts";
+import { type EndRevisions, isInScope, type QueueScope } from "../task-set.ts";
 
 /** A scan of an index of all queues may read this many keys, and so many for each of the queue. */
 const SHARED_KEYS_MIN = 1_000;
@@ -55,14 +55,6 @@ export interface ScannedEnd {
   readonly id: string;
   readonly ms: number;
   readonly revision: Revision;
-}
-
-/** A task that has succeeded, with the revisions of its end, first start and enqueue. */
-export interface Success {
-  readonly id: string;
-  readonly revision: Revision;
-  readonly started: Revision;
-  readonly created: Revision;
 }
 
 /** How the unsuccessful tasks of a queue differ from its dead letters. */
@@ -102,13 +94,13 @@ export class EndScans {
   }
 
   /** The tasks that have succeeded, by id. It reads all keys of the queue. */
-  async *successes(ownKeys: number): AsyncGenerator<Success[], void> {
+  async *successes(ownKeys: number): AsyncGenerator<EndRevisions[], void> {
     // A state that has not changed since then was in its index during all scans.
     const began = await currentRevision(this.#scope.store);
     const named = await this.#namedTasks(ownKeys);
     for await (const states of this.#states()) {
-      const found: Success[] = [];
-      const doubtful: Success[] = [];
+      const found: EndRevisions[] = [];
+      const doubtful: EndRevisions[] = [];
       for (const state of states) {
         const verdict = state.revision > began ? "doubt" : named(state);
         if (verdict === "doubt") doubtful.push(state);
@@ -158,10 +150,10 @@ export class EndScans {
   }
 
   /** The keys of the states of top-level tasks. */
-  async *#states(): AsyncGenerator<Success[], void> {
+  async *#states(): AsyncGenerator<EndRevisions[], void> {
     let created = 0;
     for await (const entries of keyPages(this.#scope, tasksRange(this.#scope.prefix))) {
-      const states: Success[] = [];
+      const states: EndRevisions[] = [];
       for (const { key, modRevision, createRevision } of entries) {
         const { id, part } = parseTaskKey(key) ?? {};
         // The spec of a task comes just before its state.

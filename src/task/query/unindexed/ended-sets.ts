@@ -1,17 +1,25 @@
 /**
- * The ended tasks of a queue, in the order of their ends.
+ * compat(data): the ended tasks of a queue in a store without the index of tasks, in the order of
+ * their ends.
  *
  * Both sets need a scan (`end-scans.ts`), and counts are polled. So in a large queue, the number of
  * successes and the cancelled and expired tasks are reused, for several times as long as their
  * scan takes. The list of successes and the dead letters are always read anew.
  */
-import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { afterKey, countIn, keyRange } from "../../store/range.ts";
-import type { Entry } from "../../store/store.ts";
-import { failedKey, failedRange, parseFailedKey } from "../keys/keyspace.ts";
-import { type Corrections, EndScans, type ScannedEnd, type Success } from "./end-scans.ts";
-import { firstKeys, lastKeys, type TimedRange } from "./key-scans.ts";
-import { byText, firstSorted, type QueueScope, type TaskSet } from "./task-set.ts";
+import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
+import { countIn, keyRange } from "../../../store/range.ts";
+import type { Entry } from "../../../store/store.ts";
+import { failedKey, failedRange, parseFailedKey } from "../../keys/keyspace.ts";
+import { keysAtEnd, type TimedRange } from "../key-scans.ts";
+import {
+  byRevisions,
+  byText,
+  type EndRevisions,
+  firstSorted,
+  type QueueScope,
+  type TaskSet,
+} from "../task-set.ts";
+import { type Corrections, EndScans, type ScannedEnd } from "./end-scans.ts";
 
 /** A queue is large if its tasks have more keys than this. An ended task has two or more. */
 const SMALL_KEYS_MAX = 25_000;
@@ -99,7 +107,7 @@ export class EndedSets {
   }
 
   async #firstSuccesses(count: number, reverse: boolean): Promise<string[]> {
-    let found: Success[] = [];
+    let found: EndRevisions[] = [];
     for await (const page of this.#scans.successes(await this.countOwnKeys())) {
       if (found.push(...page) > 2 * count) found = firstSorted(found, byRevisions, count, reverse);
     }
@@ -134,19 +142,8 @@ export class EndedSets {
       floorAt: (ms) => failedKey(scope.queue, ms, ""),
       timeOf: (key) => parseFailedKey(key)?.at ?? 0,
     };
-    if (reverse) return lastKeys(scope, range, count);
-    const first = await firstKeys(scope, range, count);
-    const last = first.length < count ? undefined : first.at(-1)?.key;
-    if (last === undefined) return first;
-    const rest = { start: afterKey(last), end: range.floorAt(range.timeOf(last) + 1) };
-    return first.concat(await firstKeys(scope, rest, Infinity));
+    return keysAtEnd(scope, range, count, reverse);
   }
-}
-
-/** Tasks that have ended in one commit are in the order of their starts, and then of their age. */
-function byRevisions(a: Success, b: Success): number {
-  const byAge = a.created - b.created || byText(a.id, b.id);
-  return a.revision - b.revision || a.started - b.started || byAge;
 }
 
 function byEnd(a: ScannedEnd, b: ScannedEnd): number {
