@@ -22,11 +22,14 @@ import { encodeLayout, readMeta } from "../records/meta.ts";
 import { lanePart } from "./indexing-store.ts";
 import { LAYOUT_VALID_MS } from "./layout-monitor.ts";
 
-/** The value of `unindexed` at first. */
-export const ALL_UNINDEXED: string = tasksRange("").start;
+/** The value of `unindexed` until `FILL_DELAY_MS` have passed. It precedes the keys of all tasks. */
+export const ALL_UNINDEXED = "task";
+
+/** A commit is sent again for up to 9 s (`store/resolving-store.ts`), and may then arrive late. */
+const COMMIT_MS = 20_000;
 
 /** Until processes know of the new layout, and the commits that they had begun are stored. */
-export const FILL_DELAY_MS: number = LAYOUT_VALID_MS + 2_000;
+export const FILL_DELAY_MS: number = LAYOUT_VALID_MS + COMMIT_MS;
 
 /** Pages of tasks between two notes of the progress. Each note wakes all that watch `meta`. */
 const PAGES_PER_NOTE = 20;
@@ -47,13 +50,19 @@ export async function fillIndex(store: Store, { clock, onProgress }: FillDeps): 
     const meta = readMeta(entry);
     if (meta.unindexed === undefined) return;
     onProgress?.(tasks);
-    if (meta.unindexed === ALL_UNINDEXED) await clock.sleep(FILL_DELAY_MS);
-    const filled = await fillFrom(store, meta.unindexed);
+    const mustWait = meta.unindexed === ALL_UNINDEXED;
+    const filled = await (mustWait ? waitForNotice(clock) : fillFrom(store, meta.unindexed));
     tasks += filled.tasks;
     const writes = [put(META_KEY, encodeLayout(meta.schema, { ...meta, unindexed: filled.next }))];
     const guards = [keyUnchanged(META_KEY, entry.modRevision)];
     await store.commit([tiedTo(epoch, { guards, writes })]);
   }
+}
+
+/** The wait is a step of its own, so that it is not repeated after an interruption. */
+async function waitForNotice(clock: Clock) {
+  await clock.sleep(FILL_DELAY_MS);
+  return { tasks: 0, next: tasksRange("").start };
 }
 
 /** Indexes some pages of tasks. Returns their number, and the key at which the others begin. */

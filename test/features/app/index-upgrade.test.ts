@@ -88,7 +88,9 @@ test("upgrade: lists scan after an interruption, and a second run completes it",
     changed: false,
     resumes: true,
   });
+  const resumedAt = world.clock.now();
   expect(await upgrade(world)).toMatchObject({ changed: true, resumes: true });
+  expect(world.clock.now() - resumedAt).toBeLessThan(1_000);
   expect(isWhole(world)).toBe(true);
   expect(await idsOf(app, { state: "scheduled" })).toHaveLength(10);
 });
