@@ -12,14 +12,12 @@ import { PageReader } from "../../store/page-reader.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import type { KeyRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { taskAsRead } from "../changes/change.ts";
 import { META_KEY, tasksRange } from "../keys/keyspace.ts";
 import { readTasks } from "../read/read-tasks.ts";
-import { isBeingRemoved, joinTask, readTask, type StoredTask } from "../read/task-reader.ts";
-import { currentState } from "../records/current.ts";
-import { byEntry, laneOfTask } from "../records/index-entries.ts";
+import { joinTask } from "../read/task-reader.ts";
 import { encodeLayout, readMeta } from "../records/meta.ts";
 import { lanePart } from "./indexing-store.ts";
+import { indexTask } from "./late-entry.ts";
 import { LAYOUT_VALID_MS } from "./layout-monitor.ts";
 
 /** The value of `unindexed` until `FILL_DELAY_MS` have passed. It precedes the keys of all tasks. */
@@ -80,16 +78,4 @@ async function fillFrom(store: Store, start: string) {
   }
   await mapConcurrent([...lanes], (lane) => store.commit([lanePart(lane)]));
   return { tasks, next: range?.start };
-}
-
-/** Writes a task's entry, if its state has one, and adds its lane to `lanes`. */
-async function indexTask(store: Store, read: StoredTask | undefined, lanes: Set<string>) {
-  for (let task = read; task && !isBeingRemoved(task); task = await readTask(store, task.id)) {
-    const state = currentState(task.spec, task.state);
-    if (state.state !== "running") lanes.add(laneOfTask(task.spec, state));
-    const writes = byEntry(task.spec, state).map(({ key, value }) => put(key, value()));
-    if (writes.length === 0) return;
-    const [result] = await store.commit([{ guards: taskAsRead(task), writes }]);
-    if (result?.applied) return;
-  }
 }

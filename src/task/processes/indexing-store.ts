@@ -18,12 +18,14 @@ import {
   partBytes,
   TOGETHER_BYTES_MAX,
 } from "../../store/limits.ts";
-import { keyUnchanged, type Part, put, standInFor, type Write } from "../../store/part.ts";
+import { type Part, put, standInFor, type Write } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
-import { isByKey, laneKey } from "../keys/lane-keys.ts";
+import { isByKey, laneKey, parseByKey } from "../keys/lane-keys.ts";
+import { readTask } from "../read/task-reader.ts";
 import { lanesOf } from "../records/index-entries.ts";
+import { indexTask } from "./late-entry.ts";
 import type { LayoutMonitor } from "./layout-monitor.ts";
 
 const EMPTY = new Uint8Array();
@@ -137,16 +139,18 @@ class IndexingStore extends PassingStore {
     if (!writesIndex && isStale && !parts.every(checksLayout)) await this.#checkLayout();
     if (!this.#layout.writesIndex) return;
     await this.#putLanes(this.#unknownLanes(parts));
-    const late = parts.flatMap((part, index) => {
-      const { applied, revision } = results[index] as PartResult;
-      if (!applied || sent[index] === part) return [];
-      // A task that has changed again has other entries.
-      const guards = part.witness === undefined ? [] : [keyUnchanged(part.witness, revision)];
-      return part.writes
-        .filter(({ key }) => isByKey(key))
-        .map((write) => ({ guards: write.op === "put" ? guards : [], writes: [write] }));
-    });
-    await Promise.all(late.map((part) => this.below.commit([part])));
+    const late = parts
+      .filter((part, index) => results[index]?.applied && sent[index] !== part)
+      .flatMap(({ writes }) => writes.filter(({ key }) => isByKey(key)));
+    await Promise.all(late.map((write) => this.#writeLate(write)));
+  }
+
+  /** A task may have changed again, so its own entry follows from what is stored now. */
+  async #writeLate(write: Write): Promise<void> {
+    const id = write.op === "put" ? parseByKey(write.key)?.id : undefined;
+    if (id === undefined || id.startsWith("#")) {
+      await this.below.commit([{ guards: [], writes: [write] }]);
+    } else await indexTask(this.below, await readTask(this.below, id));
   }
 
   /** A user's transaction may be rolled back, so only a read shows that a deposit's lane exists. */

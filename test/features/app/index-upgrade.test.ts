@@ -117,6 +117,25 @@ test("upgrade: a commit that was under way throughout gets its entries afterward
   expect(await idsOf(app, { state: "scheduled" })).toEqual(["slow"]);
 });
 
+test("upgrade: a late entry is not written for a state that its task has left", async () => {
+  await using world = createWorld();
+  await useThirdLayout(world.store);
+  const { mail } = defineShop();
+  const other = await world.app([], { beat: false });
+  class Overtaken extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      const results = await super.commit(parts);
+      if (parts.some(putting("due/"))) await other.tasks.cancel("slow");
+      return results;
+    }
+  }
+  await world.app([mail], { beat: false, decorate: (store) => new Overtaken(store) });
+  const slow = await world.hold(putting("due/"), () => mail.delay(false, { id: "slow", in: "1h" }));
+  await upgrade(world);
+  await slow.release();
+  expect(await keysOf(world, "by/")).toEqual([expect.stringMatching(/^by\/cancelled\//)]);
+});
+
 test("upgrade: repeats the work that a restore has undone", async () => {
   await using world = createWorld();
   await useThirdLayout(world.store);
