@@ -17,6 +17,8 @@
  *
  * With `--restores`, the store of any of these worlds returns to an earlier state (`restores/`).
  *
+ * With `--upgrade`, the store of a usual world has layout 3 at first, and is upgraded (`upgrade/`).
+ *
  * `--operator` ends tasks in every state without their undos (`operator/`).
  *
  * `--cluster` runs up to 24 workers (`cluster/`). With one seed, `--timeline MS` prints the commits
@@ -84,6 +86,7 @@ const { values, number } = readOptions(import.meta.url, {
   space: { type: "boolean", default: false },
   repeats: { type: "boolean", default: false },
   restores: { type: "boolean", default: false },
+  upgrade: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
   only: { type: "string" },
 });
@@ -94,7 +97,7 @@ const SEED_MAX = 2 ** 32;
 const runsOr = (usual: number) => (values.runs === undefined ? usual : number("runs", 1, RUNS_MAX));
 const seedOr = (usual: number) => (values.seed === undefined ? usual : number("seed", 0, SEED_MAX));
 const FLAGS = [...MODES, "usual", "aimed"] as const;
-const given = { ...values, mixed: !FLAGS.some((flag) => values[flag]), mayRepeat: true };
+const given = { ...values, mixed: !FLAGS.some((flag) => values[flag]), mayVary: true };
 const jobs = number("jobs", 1, 64);
 if (values.mutations) process.exitCode = (await mutations(values.only ?? "")) ? 0 : 1;
 else if (values.seed !== undefined && values.runs === undefined) await one(seedOr(1));
@@ -129,6 +132,8 @@ async function many(first: number, runs: number): Promise<void> {
   if (!values.fleet) say(`played: ${textOf(all.played)}`);
   if (values.cluster) say(costText(all.played));
   for (const line of tallyLines(all.verdicts)) say(line);
+  const { "lists and dry runs": lists = 0, "counts of queues": counts = 0 } = all.verdicts;
+  say(`compared with the tasks: ${lists} lists and dry runs, ${counts} counts of queues`);
   say(`went wrong: ${textOf(all.faults)}`);
   say(
     `${all.runs} seeds at ${commit()} in ${seconds.toFixed(1)} s ` +

@@ -10,6 +10,7 @@ import { findingText } from "./oracle/finding.ts";
 import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
 import type { WorldOptions } from "./restores/plan.ts";
+import { stretched, withUpgrade } from "./upgrade/plan.ts";
 import { withLargeValues } from "./world/large.ts";
 import { planOf, withRestores } from "./world/plan.ts";
 import type { Plan } from "./world/plan-data.ts";
@@ -33,6 +34,7 @@ export const MODES = [
   "repeats",
   "space",
   "restores",
+  "upgrade",
 ] as const;
 
 type Modes = Omit<SeedsTask, "first" | "count">;
@@ -50,15 +52,25 @@ const MIX: readonly (readonly [share: number, modes: Modes])[] = [
 /** The share of the usual worlds that repeat names, if they may. */
 const REPEATS = 0.4;
 
+/** The shares of the usual worlds that upgrade their store, if they may. */
+const UPGRADES = { withRestores: 0.5, others: 0.15 };
+
 /** The modes in which a seed runs. */
 export function modesOf(seed: number, given: Modes): Modes {
   if (!given.mixed) return given;
+  const modes = mixedModesOf(seed, given);
+  if (!given.mayVary || otherWorld(modes)) return modes;
+  const share = modes.restores ? UPGRADES.withRestores : UPGRADES.others;
+  return chanceFor(seed, "upgrades").happens(share) ? { ...modes, upgrade: true } : modes;
+}
+
+function mixedModesOf(seed: number, given: Modes): Modes {
   let left = chanceFor(seed, "mix").next();
   for (const [share, modes] of MIX) {
     left -= share;
     if (left < 0) return modes;
   }
-  return given.mayRepeat && chanceFor(seed, "repeats").happens(REPEATS) ? { repeats: true } : {};
+  return given.mayVary && chanceFor(seed, "repeats").happens(REPEATS) ? { repeats: true } : {};
 }
 
 /** The seeds to run: `count` of them, starting with `first`. */
@@ -67,8 +79,8 @@ export interface SeedsTask extends WorldOptions {
   readonly count: number;
   /** Let each seed choose its kind of world. */
   readonly mixed?: boolean;
-  /** Let some of those repeat names. The seeds of regressions and known bugs run without it. */
-  readonly mayRepeat?: boolean;
+  /** Let some of those repeat names or upgrade. Regressions and known bugs run without it. */
+  readonly mayVary?: boolean;
   /** Run each seed twice and compare the events. */
   readonly twice?: boolean;
   /** Run fleets of agents instead of the usual plans. */
@@ -95,6 +107,8 @@ export interface SeedsTask extends WorldOptions {
   readonly repeats?: boolean;
   /** Give their store a small quota, and fill it for a while. */
   readonly space?: boolean;
+  /** Begin in layout 3, and upgrade the store. */
+  readonly upgrade?: boolean;
 }
 
 /** Runs a seed in the kind of world that the modes ask for; `undefined` for the usual plans. */
@@ -112,10 +126,12 @@ export function otherWorld(
 
 /** The usual plan of a seed, in these modes. */
 export function planFor(seed: number, modes: Modes): Plan {
-  const usual = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
+  const planned = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
+  const usual = modes.upgrade ? stretched(planned) : planned;
   const repeats = modes.repeats && { repeats: true };
   const plan = modes.restores ? withRestores(usual) : { ...usual, ...repeats };
-  const sized = modes.large ? withLargeValues(plan) : plan;
+  const upgraded = modes.upgrade ? withUpgrade(plan) : plan;
+  const sized = modes.large ? withLargeValues(upgraded) : upgraded;
   return modes.space ? withSmallQuota(sized) : sized;
 }
 

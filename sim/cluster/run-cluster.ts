@@ -64,7 +64,7 @@ export async function runClusterPlan(plan: ClusterPlan): Promise<Omit<Report, "p
   ]);
   const { takes, ends } = journal;
   const tasks = history.tasks.size;
-  return { ...measuresOf(scheduler, network, findings), played, tasks, takes, ends };
+  return { ...(await measuresOf(scheduler, network, findings)), played, tasks, takes, ends };
 }
 
 function planProducer(journal: Journal, plan: ClusterPlan): void {

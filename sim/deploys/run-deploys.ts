@@ -112,7 +112,7 @@ export async function runDeploys(
   if (!hasFailed()) for (const id of stuck) check.fail("I15", id, "no version ends it");
   const { findings, takes, ends, played } = check;
   const tasks = types.length * ORDERS_PER_TYPE;
-  return { ...measuresOf(scheduler, network, findings), played, tasks, takes, ends };
+  return { ...(await measuresOf(scheduler, network, findings)), played, tasks, takes, ends };
 }
 
 interface Scene {

@@ -53,6 +53,7 @@ export class Scheduler {
   readonly #events = new EventQueue<SimEvent>();
   #now = 0;
   #handled = 0;
+  #interlude: (() => Promise<void>) | undefined;
 
   constructor(chance: Chance, trace: Trace) {
     this.#chance = chance;
@@ -81,6 +82,11 @@ export class Scheduler {
     };
   }
 
+  /** Runs `inspect` to its end before the next event, in place of any other. No time passes. */
+  beforeNextEvent(inspect: () => Promise<void>): void {
+    this.#interlude = inspect;
+  }
+
   /** Adds a line to the trace. */
   note(what: string): void {
     this.trace.note(this.#now, what);
@@ -97,6 +103,9 @@ export class Scheduler {
       }
       this.#events.take();
       if (this.#happen(event)) await settle();
+      const interlude = this.#interlude;
+      this.#interlude = undefined;
+      if (interlude) await interlude();
     }
   }
 

@@ -103,9 +103,12 @@ function start({ seed, scheduler, producer, cli, workers, nodes }: Fleet): void 
   }
 }
 
-function reportOf({ scheduler, network, journal }: Fleet, { ids }: Operator): Omit<Report, "plan"> {
+async function reportOf(
+  { scheduler, network, journal }: Fleet,
+  { ids }: Operator,
+): Promise<Omit<Report, "plan">> {
   return {
-    ...measuresOf(scheduler, network, journal.findings),
+    ...(await measuresOf(scheduler, network, journal.findings)),
     tasks: ids.length,
     takes: journal.runs.length,
     ends: journal.history.tasks.size - journal.openTasks().length,

@@ -90,7 +90,13 @@ export async function runHooks(
   if (!hasFailed()) for (const id of check.open()) check.fail("I15", id, "it does not end");
   const { findings, takes, ends, hooks } = check;
   const played = new Map([["hook", hooks.size]]);
-  return { ...measuresOf(scheduler, network, findings), played, tasks: IDS.length, takes, ends };
+  return {
+    ...(await measuresOf(scheduler, network, findings)),
+    played,
+    tasks: IDS.length,
+    takes,
+    ends,
+  };
 }
 
 /** `customer` is the definition of the producer that has one. */

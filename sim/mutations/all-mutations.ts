@@ -8,6 +8,7 @@ import { FLEET_MUTATIONS } from "./fleet-mutations.ts";
 import { FLOW_MUTATIONS } from "./flow-mutations.ts";
 import { IDLE_MUTATIONS } from "./idle-mutations.ts";
 import { LIMIT_MUTATIONS } from "./limit-mutations.ts";
+import { LIST_MUTATIONS } from "./list-mutations.ts";
 import { MAP_MUTATIONS } from "./map-mutations.ts";
 import type { Mutation } from "./mutations.ts";
 import { OVER_MUTATIONS } from "./over-mutations.ts";
@@ -42,4 +43,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...FLEET_MUTATIONS,
   ...SHORTCUT_MUTATIONS,
   ...PROMISE_MUTATIONS,
+  ...LIST_MUTATIONS,
 ];

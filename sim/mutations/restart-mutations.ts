@@ -132,8 +132,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/removal/remove-tree.ts",
-        find: "[progress, del(failedEntry(task.spec, state).key)]",
-        replace: "[progress]",
+        find: '  if (state.state === "failed") entries.push(failedEntry(task.spec, state));\n',
+        replace: "",
       },
     ],
     caughtBy: ["R3"],

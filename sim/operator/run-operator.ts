@@ -66,7 +66,7 @@ export async function runOperator(
   check.broken.clear();
   await finish(scene, user, workers);
   const { takes, ends, tasks } = check;
-  const measures = measuresOf(scheduler, network, scene.findings);
+  const measures = await measuresOf(scheduler, network, scene.findings);
   return { ...measures, played: scene.played, tasks, takes, ends };
 }
 
@@ -164,6 +164,8 @@ function keysOfTasks({ network }: Scene): string[] {
   return keys.filter((key) => {
     const family = familyOfKey(key);
     if (!family || isHeartbeatKey(key)) return false;
+    // A shared entry goes with the one under `expire/`.
+    if (family === "by" && key.includes("/#")) return false;
     if (["permit", "held", "signal"].includes(family)) return true;
     return ["task", "state", "tree", "mark"].includes(FAMILIES[family].removedBy);
   });

@@ -23,6 +23,8 @@ export type Invariant =
   | "I17"
   | "I18"
   | "I19"
+  | "I20"
+  | "I21"
   | "W1"
   | "W2"
   | "W3"

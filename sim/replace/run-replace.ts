@@ -80,7 +80,7 @@ export async function runReplace(
   const played = new Map([...replacing.played, ["hook", hooks.hooks.size]]);
   played.set("released", works.released.size);
   const counts = { tasks: ledger.runsOf.size, takes: oracle.attempts.takes, ends: oracle.ends };
-  return { ...measuresOf(scheduler, network, findings), played, ...counts };
+  return { ...(await measuresOf(scheduler, network, findings)), played, ...counts };
 }
 
 /** The operator cancels each task whose work goes on, once, also if it has ended or is gone. */

@@ -25,7 +25,7 @@ const WAIT_MS_MAX = 400_000;
  * What living processes keep, also a cancel's signal that a silent watch has withheld from its
  * worker, and shared entries that list tasks until their retention ends.
  */
-const STAYING = ["beat/", "worker/", "full/", "hand/", "signal/", "expire/"];
+const STAYING = ["beat/", "worker/", "full/", "hand/", "signal/", "expire/", "by/succeeded/"];
 /** Timers, and the signals and claims that they remove, last for minutes. Few worlds wait. */
 const SLOW_TO_GO = ["deadline/", "mail/", "bell/", "debounce/", "throttle/"];
 
@@ -53,7 +53,7 @@ export async function runRequests(
   await network.restores?.expectRescued(() => journal.findings.length > 0);
   await finish(world, users);
   return {
-    ...measuresOf(scheduler, network, journal.findings),
+    ...(await measuresOf(scheduler, network, journal.findings)),
     played: journal.played,
     tasks: journal.calls.length,
     takes: journal.takes,

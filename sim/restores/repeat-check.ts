@@ -1,20 +1,20 @@
 /** E6: a task that etask creates again after a restore has its old idempotency key. */
 import { fieldsIn } from "../../src/base/values/json.ts";
-import { put } from "../../src/store/part.ts";
+import { keyAbsent, put } from "../../src/store/part.ts";
 import type { Entry, WatchBatch } from "../../src/store/store.ts";
 import { META_KEY, taskKey } from "../../src/task/keys/keyspace.ts";
-import { SEED_LAYOUT } from "../../src/task/records/meta.ts";
+import { LAYOUT_MAX } from "../../src/task/records/meta.ts";
 import { encodeRecord, type SpecRecord } from "../../src/task/records/records.ts";
 import { idempotencyKeyOf } from "../../src/task/steps/idempotency-key.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Histories } from "../network/network.ts";
 import type { RestoredWorld } from "./restored-world.ts";
 
-/** Gives an empty store the layout that has such keys, and judges every revision, lost or kept. */
+/** Gives an empty store a salt for such keys, and judges every revision, lost or kept. */
 export function checkRepeats({ network, seed, fail }: RestoredWorld, restores: Histories): void {
   const { storage } = network;
-  const meta = encodeRecord({ schema: SEED_LAYOUT, createdAt: EPOCH_MS, salt: String(seed) });
-  storage.commit([{ guards: [], writes: [put(META_KEY, meta)] }]);
+  const meta = encodeRecord({ schema: LAYOUT_MAX, createdAt: EPOCH_MS, salt: String(seed) });
+  storage.commit([{ guards: [keyAbsent(META_KEY)], writes: [put(META_KEY, meta)] }]);
   /** What each task was created for, by its key and revision. */
   const origins = new Map<string, string>();
   const firsts = new Map<string, { readonly key: string; readonly history: number }>();

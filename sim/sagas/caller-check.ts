@@ -7,8 +7,8 @@ import type { Lineage, RevisionChanges } from "./lineage.ts";
 /** Without faults an operation takes a few round trips, unless it polls. */
 const CALL_MS_MAX = 1_000;
 
-/** Keys of no task: a caller may hold a loop, declare a limit of its call, and record a loss. */
-const INCIDENTAL = /^(restored$|beat\/scan$|hold\/|limit\/|permit\/~$)/;
+/** Keys of no task: a caller may hold a loop, declare a limit or a lane, and record a loss. */
+const INCIDENTAL = /^(restored$|beat\/scan$|hold\/|lane\/|limit\/|permit\/~$)/;
 
 /** The operations whose caller may help to finish what its first commit has recorded. */
 const INTENTS = ["cancel", "remove"];

@@ -60,6 +60,13 @@ export type AccidentKind =
   | "fill"
   | "forbid to compact";
 
+/** A run of `etask store upgrade`, which is repeated until it succeeds. */
+export interface Upgrade {
+  readonly at: number;
+  /** It is killed once: after this time, or after so many commits that fill the index. */
+  readonly killedAfter?: { readonly ms?: number; readonly writes?: number };
+}
+
 /** Everything that a run needs besides the sources. */
 export interface Plan {
   readonly seed: number;
@@ -85,6 +92,8 @@ export interface Plan {
   readonly subqueuesPage?: number;
   /** The layout that an earlier release has given the store. Default: the store is empty. */
   readonly layout?: number;
+  /** Needs an older `layout`. */
+  readonly upgrade?: Upgrade;
   /** When the store returns to an earlier state. */
   readonly restores?: readonly Restore[];
 }

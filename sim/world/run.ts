@@ -29,7 +29,6 @@ import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
 import { ETCD_FAULTS, FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
-import { checkCounts } from "../oracle/count-check.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
@@ -41,6 +40,7 @@ import { Restores } from "../restores/restores.ts";
 import { hasSagas } from "../sagas/plan-sagas.ts";
 import { awaitingRestart } from "../sagas/restarts.ts";
 import { RunsOracle } from "../sagas/runs-oracle.ts";
+import { Upgrader } from "../upgrade/upgrader.ts";
 import { Actor, type SimLife } from "./actor.ts";
 import { type Act, type Doer, perform } from "./acts.ts";
 import { codecFor, decodedBatch, plainKeysIn } from "./codec.ts";
@@ -88,6 +88,7 @@ const EVENTS_MAX = 400_000;
 /** Keys that remain when all tasks are gone. */
 export const LASTING: readonly string[] = [
   "meta",
+  "lane/",
   "queue/",
   "limit/",
   "definition/",
@@ -139,6 +140,7 @@ class World {
   readonly #runs: RunsOracle;
   readonly #actors = new Map<string, Actor>();
   readonly #incidents: Incidents;
+  readonly #upgrader: Upgrader | undefined;
   /** Acts under way except waits, by the life that executes them. */
   readonly #doing = new Map<Promise<void>, string>();
 
@@ -172,6 +174,8 @@ class World {
     for (const { name, role } of plan.cast) this.#actors.set(name, new Actor(world, name, role));
     this.#incidents = new Incidents(this.#network, this.#actors, chanceFor(seed, "incidents"));
     if (plan.restores) this.#planRestores(plan.restores);
+    this.#upgrader =
+      plan.upgrade && new Upgrader({ ...world, fail: this.fail.bind(this) }, plan.upgrade);
     this.#network.listen((stored) => {
       for (const key of plan.codec ? plainKeysIn(stored) : []) this.fail("C1", key, "it is plain");
       const batch = plan.codec ? decodedBatch(stored) : stored;
@@ -204,7 +208,7 @@ class World {
   }
 
   #setLayout(schema: number): void {
-    const meta = encodeLayout(schema, { createdAt: EPOCH_MS, unused: 1 });
+    const meta = encodeLayout(schema, { createdAt: EPOCH_MS, unused: 1, salt: "salt" });
     this.#network.storage.commit([{ guards: [], writes: [put(META_KEY, meta)] }]);
   }
 
@@ -224,10 +228,10 @@ class World {
     this.#oracle.findings.push({ invariant, revision: 0, subject, what });
   }
 
-  report(): Report {
+  async report(): Promise<Report> {
     return {
       plan: this.#plan,
-      ...measuresOf(this.#scheduler, this.#network, this.#oracle.findings),
+      ...(await measuresOf(this.#scheduler, this.#network, this.#oracle.findings)),
       tasks: this.#ledger.orders.length,
       takes: this.#oracle.attempts.takes,
       ends: this.#oracle.ends,
@@ -237,20 +241,24 @@ class World {
 
   async run(): Promise<void> {
     await this.#busy();
-    if (!this.#over()) await this.#counts();
+    if (!this.#over()) await this.#network.lists.look();
     if (!this.#over()) await this.#peace();
-    if (!this.#over()) await this.#counts();
+    if (!this.#over()) await this.#upgraded();
+    if (!this.#over() && this.#plan.clean) await this.#network.lists.look();
     if (!this.#over()) await this.#removals();
     await this.#network.restores?.expectRescued(() => this.#over());
     if (!this.#over() && this.#plan.clean) await this.#clean();
     this.#oracle.collect();
   }
 
-  async #counts(): Promise<void> {
-    this.#oracle.findings.push(...(await checkCounts(this.#network.storage, this.#scheduler.now)));
+  async #upgraded(): Promise<void> {
+    const isDone = await this.#until(PEACE_MS_MAX, () => this.#upgrader?.isDone ?? true);
+    if (!isDone && !this.#over()) this.fail("I15", "upgrader", "the index does not become whole");
   }
 
   #over(): boolean {
+    const { findings: ofLists } = this.#network.lists;
+    if (ofLists.length > 0) this.#oracle.findings.push(...ofLists.splice(0));
     if (this.#scheduler.handled > EVENTS_MAX && this.#oracle.findings.length === 0) {
       this.fail("I15", "world", `it did not come to rest within ${EVENTS_MAX} events`);
     }
@@ -572,12 +580,13 @@ function stackOf(error: unknown): string {
 }
 
 /** The part of a report that the scheduler and the network know. Call it once, at the end. */
-export function measuresOf(
+export async function measuresOf(
   scheduler: Scheduler,
   network: Network,
   findings: readonly Finding[],
-): Omit<Report, "plan" | "tasks" | "takes" | "ends"> {
-  const { wrongState } = network;
+): Promise<Omit<Report, "plan" | "tasks" | "takes" | "ends">> {
+  const { wrongState, lists } = network;
+  if (findings.length === 0) await lists.look();
   const wrong: Finding | undefined = wrongState && {
     invariant: "I3",
     revision: wrongState.revision,
@@ -590,9 +599,9 @@ export function measuresOf(
   const broken = breaches.map(({ promise, ...it }) => ({ invariant: promise, revision: 0, ...it }));
   return {
     // A finding that has stopped the world comes first. A wrong state says least about users.
-    findings: [...findings, ...broken, ...(wrong ? [wrong] : [])],
+    findings: [...findings, ...lists.findings, ...broken, ...(wrong ? [wrong] : [])],
     journal,
-    verdicts: counts,
+    verdicts: new Map([...counts, ...lists.verdicts]),
     trace: scheduler.trace,
     digest: scheduler.trace.digest(),
     events: scheduler.handled,

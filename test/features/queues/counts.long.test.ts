@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { checkCounts } from "../../../sim/oracle/count-check.ts";
+import { chanceFor } from "../../../sim/engine/chance.ts";
+import { compareLists } from "../../../sim/lists/list-check.ts";
 import { defineTask, FinalError } from "../../../src/index.ts";
 import { readScale } from "../../../src/probe/scale.ts";
 import { del, put, type Write } from "../../../src/store/part.ts";
@@ -46,12 +47,15 @@ test.each([3, 4])(
     expect((await app.tasks.list({ queue: "default", state: "scheduled" })).items).toHaveLength(3);
     expect((await app.tasks.failed({ queue: "default" })).items).toHaveLength(2);
 
-    expect(await checkCounts(world.storage, world.clock.now())).toEqual([]);
+    const checkCounts = async () => {
+      const { store, clock, storage } = world;
+      const at = { store, clock, revision: storage.revision };
+      return (await compareLists({ ...at, chance: chanceFor(1, "counts"), filters: 0 })).findings;
+    };
+    expect(await checkCounts()).toEqual([]);
     const counted = prefixRange(layout === 3 ? "due/2" : "by/scheduled/");
     await writeAll(world, [del(world.storage.range(counted, {}).entries[0]?.key as string)]);
-    expect(await checkCounts(world.storage, world.clock.now())).toMatchObject([
-      { invariant: "I19" },
-    ]);
+    expect((await checkCounts())[0]).toMatchObject({ invariant: "I19" });
   },
 );
 

@@ -15,6 +15,8 @@ test("simulation: the usual worlds keep every promise, and each rule has judged 
 test.each(MODES)("simulation: some seeds of the mode %s pass, and are judged", async (mode) => {
   const { failures, verdicts } = await runSeeds({ first: FIRST_SEED, count: 6, [mode]: true });
   expect(failures).toEqual([]);
+  expect(verdicts["lists and dry runs"]).toBeGreaterThan(0);
+  expect(verdicts["counts of queues"]).toBeGreaterThan(0);
   expect(verdicts["once: creation"]).toBeGreaterThan(0);
   expect(verdicts["free slot: start"]).toBeGreaterThan(0);
 });
