@@ -5,6 +5,7 @@
  * With `--beside COMMIT` every other process runs that older version until the faults are over, as
  * during an upgrade; with `--older agents` only the agents do, and with `--older others` all but
  * them. With `--runs N` it does so N times, with the seeds from S on, and prints a summary.
+ * With `--upgrade`, the store has layout 3, and the storm goes on with `etask store upgrade`.
  *
  * `npm run chaos -- crash [--times 500 --seed S]`: kills this many writers of an embedded store,
  * simulates a power failure at every moment of another one, and examines the results.
@@ -50,6 +51,7 @@ const { values, positionals, number, oneOf, duration } = readOptions(
     clean: { type: "boolean", default: false },
     keep: { type: "boolean", default: false },
     quiet: { type: "boolean", default: false },
+    upgrade: { type: "boolean", default: false },
     beside: { type: "string" },
     older: { type: "string", default: "half" },
     "lease-ttl": { type: "string", default: RECIPE_LEASE_TTL },
@@ -98,6 +100,7 @@ async function chaos(seed: number, directory: string, programs: Programs): Promi
       ...{ seed, say, clean: values.clean, directory, stormMs, ...programs },
       cast,
       olderPart,
+      upgrade: values.upgrade,
     });
     console.log(verdictText(report, { target: target.title, seed }));
     const sound = report.verdict.findings.length === 0;
@@ -112,6 +115,7 @@ function commandFor(seed: number): string {
   const options = { etcd, beside: values.beside, older: values.beside && olderPart };
   const line = Object.entries(options)
     .flatMap(([option, value]) => (value === undefined ? [] : ` --${option} ${value}`))
+    .concat(values.upgrade ? " --upgrade" : [])
     .join("");
   return `npm run chaos -- --members ${members} --duration ${values.duration} --seed ${seed}${line}`;
 }

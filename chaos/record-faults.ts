@@ -1,4 +1,5 @@
-import { put } from "../src/store/part.ts";
+import { del, put } from "../src/store/part.ts";
+import { type KeyRange, pagesOf, prefixRange } from "../src/store/range.ts";
 import type { Store } from "../src/store/store.ts";
 import { StoreError } from "../src/store/store-errors.ts";
 import { AGENTS } from "./actors/agents.ts";
@@ -21,6 +22,8 @@ const KEYS: readonly ((n: number) => string)[] = [
   (n) => `deadline/202001010000/1577836800000/${MARK}${n}`,
   (n) => `expire/202001010000/${MARK}${n}`,
   (n) => `failed/a/1577836800000/${MARK}${n}`,
+  (n) => `by/succeeded/a/plain/8422163199999/#${MARK}${n}`,
+  (n) => `lane/${MARK}${n}`,
   (n) => `hand/${MARK}${n}/90000000`,
   (n) => `signal/${MARK}${n}/${MARK}${n}`,
   (n) => `worker/${MARK}${n}`,
@@ -57,6 +60,17 @@ export function damagedKey(prefix: string, n: number): string {
 /** Whether a key was made by {@link damagedKey}. */
 export function isDamaged(key: string): boolean {
   return key.includes(MARK);
+}
+
+/** Deletes the damaged records in a range, or all of them, as an operator would. */
+export async function deleteDamaged(
+  store: Store,
+  range: KeyRange = prefixRange(""),
+): Promise<void> {
+  for await (const { entries } of pagesOf(store, range)) {
+    const damaged = entries.filter(({ key }) => isDamaged(key));
+    await Promise.all(damaged.map(({ key }) => store.commit([{ guards: [], writes: [del(key)] }])));
+  }
 }
 
 /** Puts one damaged record in each range, among the real ones. They stay there. */

@@ -13,6 +13,7 @@ import { VERSION } from "../src/base/version.ts";
 import type { Store } from "../src/store/store.ts";
 import { currentState } from "../src/task/records/current.ts";
 import { isFinal } from "../src/task/records/state.ts";
+import { useThirdLayout } from "../test/support/first-layout.ts";
 import { Actor } from "./actors/actor.ts";
 import { type CastSize, castOf } from "./actors/cast.ts";
 import { QUEUES } from "./actors/producer.ts";
@@ -20,13 +21,15 @@ import { agentFaults } from "./agent-faults.ts";
 import { Observer } from "./observer.ts";
 import { gather } from "./oracle/evidence.ts";
 import { finding, judge, type Verdict } from "./oracle/judge.ts";
+import { listRows } from "./oracle/list-rows.ts";
 import { compareStore, leftovers } from "./oracle/remains.ts";
 import { storyOf } from "./oracle/story.ts";
 import { processFaults } from "./process-faults.ts";
-import { recordFaults } from "./record-faults.ts";
+import { deleteDamaged, recordFaults } from "./record-faults.ts";
 import { Recorder } from "./recorder.ts";
 import { type Happened, Storm } from "./storm.ts";
 import type { Fault, Target } from "./targets/target.ts";
+import { UPGRADE_STORM_MS, Upgrade } from "./upgrade.ts";
 
 /** The options of a run. */
 export interface RunOptions {
@@ -44,6 +47,8 @@ export interface RunOptions {
   readonly older?: URL;
   /** Which ones: every second process (the default), the agents, or all but the agents. */
   readonly olderPart?: "half" | "agents" | "others";
+  /** Begin in layout 3, and go on with a deploy and `etask store upgrade` under further faults. */
+  readonly upgrade?: boolean;
 }
 
 /** The result of a run. */
@@ -103,6 +108,7 @@ class Run {
   readonly #starts: StartCheck;
   /** When the faults were over. */
   #calmAt = 0;
+  #upgrade: Upgrade | undefined;
 
   constructor(target: Target, store: Store, options: RunOptions) {
     this.#target = target;
@@ -113,6 +119,7 @@ class Run {
     this.#starts = new StartCheck(this.#tasks);
     this.#recorder.follow((recorded) => {
       this.#starts.step(recorded, this.#tasks.step(recorded), recorded.wall);
+      this.#upgrade?.observe(recorded);
     });
   }
 
@@ -122,20 +129,8 @@ class Run {
     await this.#start();
     const recorder = this.#recorder;
     const storm = new Storm({ actors: this.#actors, recorder }, { seed, say });
-    const moving = chanceFor(seed, "clocks").happens(0.5);
-    const allowed = ({ kind }: Fault) => moving || kind !== "clock moved";
-    const agents = this.#actors.filter(({ role }) => role.kind === "agent");
-    const others = this.#actors.filter((actor) => !agents.includes(actor));
-    const [even, odd] = [0, 1].map((rest) =>
-      processFaults(others.filter((_, index) => index % 2 === rest)),
-    );
-    const injectors = [
-      [...(even ?? []), ...recordFaults(this.#store)],
-      odd ?? [],
-      [...agentFaults(agents, this.#target), ...processFaults(agents)],
-      ...this.#target.injectors,
-    ].map((faults) => faults.filter(allowed));
-    await this.#maintain(storm.rage(injectors, stormMs));
+    await this.#rage(storm, this.#injectors(recordFaults(this.#store)), stormMs);
+    if (this.#options.upgrade) await this.#upgradeIn(storm);
     this.#calmAt = systemClock.monotonic();
     const drainMs = await this.#drain();
     this.#tell(drainMs === undefined ? "not everything has ended" : "everything has ended");
@@ -146,6 +141,9 @@ class Run {
     await this.#lookAround(cleaned, drainMs !== undefined);
     this.#tell("nothing is left, or it stays");
     const compared = await this.#compare();
+    // Counts include damaged entries.
+    await deleteDamaged(this.#store);
+    const lists = await listRows(this.#store, recorder.history, seed);
     const timeOf = (wall: number) => wall - EPOCH_MS;
     const evidence = gather(this.#options.directory, (at) => timeOf(at + wallOffset));
     for (const { name, accidents } of this.#actors) {
@@ -159,7 +157,7 @@ class Run {
       ...{ skewMs, calls: this.#observer.calls, methods: this.#observer.methods },
       freeMs: this.#starts.longestMs,
       findings: this.#findings,
-      targetRows: (await this.#target.check?.()) ?? [],
+      targetRows: [...lists, ...((await this.#target.check?.()) ?? [])],
     });
     const lives = this.#actors.reduce((sum, actor) => sum + actor.lives, 0);
     await this.#keep(storm.happened, verdict);
@@ -173,17 +171,56 @@ class Run {
     return { verdict, faults: storm.happened, lives, acts: evidence.acts, leftOut, stories };
   }
 
+  #injectors(ofRecords: readonly Fault[]): Fault[][] {
+    const moving = chanceFor(this.#options.seed, "clocks").happens(0.5);
+    const allowed = ({ kind }: Fault) => moving || kind !== "clock moved";
+    const agents = this.#actors.filter(({ role }) => role.kind === "agent");
+    const others = this.#actors.filter((actor) => !agents.includes(actor));
+    const [even, odd] = [0, 1].map((rest) =>
+      processFaults(others.filter((_, index) => index % 2 === rest)),
+    );
+    return [
+      [...(even ?? []), ...ofRecords],
+      odd ?? [],
+      [...agentFaults(agents, this.#target), ...processFaults(agents)],
+      ...this.#target.injectors,
+    ].map((faults) => faults.filter(allowed));
+  }
+
+  async #upgradeIn(storm: Storm): Promise<void> {
+    const { program, directory, say } = this.#options;
+    await this.#deploy();
+    const ready = Promise.all(this.#actors.map((actor) => actor.ready()));
+    await this.#within(START_MS_MAX, "processes do not start", ready);
+    const url = await this.#target.urlFor("upgrader", { kind: "producer" });
+    using upgrade = new Upgrade({ program, url, store: this.#store, directory, say });
+    this.#upgrade = upgrade;
+    const upgraded = upgrade.run().then((isDone) => {
+      if (!isDone) this.#find("I15", "upgrade", `it has failed ${upgrade.runs} times`);
+    });
+    await this.#rage(storm, this.#injectors([]), UPGRADE_STORM_MS);
+    await this.#within(START_MS_MAX, "the upgrade does not end", upgraded);
+    if (upgrade.kills === 0) this.#find("I15", "upgrade", "it was never interrupted");
+  }
+
+  /** Lets every process run the current version. */
+  async #deploy(): Promise<void> {
+    await Promise.all(this.#actors.map((actor) => actor.upgrade(this.#options.program)));
+    for (const actor of this.#actors) actor.start();
+  }
+
   /**
    * Waits for the end of the faults while an operator works: a restarted process becomes ready only
    * when the store has space again.
    */
-  async #maintain(raging: Promise<void>): Promise<void> {
+  async #rage(storm: Storm, injectors: readonly Fault[][], ms: number): Promise<void> {
+    const raging = storm.rage(injectors, ms);
     let over = false;
     const end = () => {
       over = true;
     };
     raging.then(end, end);
-    await systemClock.sleep(this.#options.stormMs);
+    await systemClock.sleep(ms);
     while (!over) {
       // Members may be away until their faults are repaired.
       await this.#target.maintain(this.#recorder.position).catch(() => {});
@@ -212,6 +249,7 @@ class Run {
   async #start(): Promise<void> {
     const { seed, directory, cast, program: newest, older = newest } = this.#options;
     const { olderPart = "half" } = this.#options;
+    if (older !== newest || this.#options.upgrade) await useThirdLayout(this.#store);
     const parts = castOf(cast, chanceFor(seed, "cast"));
     const service = await this.#observer.listen();
     for (const [index, { name, role }] of parts.entries()) {
@@ -233,8 +271,7 @@ class Run {
 
   /** Resolves to the time until everything had ended; `undefined` if it does not. */
   async #drain(): Promise<number | undefined> {
-    await Promise.all(this.#actors.map((actor) => actor.upgrade(this.#options.program)));
-    for (const actor of this.#actors) actor.start();
+    await this.#deploy();
     const quiet = this.#actors.map(async (actor) => {
       await actor.ready();
       await actor.quiet();

@@ -31,6 +31,7 @@ export class Storm {
   readonly #seed: number;
   readonly #say: (line: string) => void;
   #begunAt = 0;
+  #injectors = 0;
 
   /** Monotonic time of the start. */
   get begunAt(): number {
@@ -46,18 +47,20 @@ export class Storm {
     this.#say = say;
   }
 
-  /** Causes faults for this long; when it resolves, all of them are repaired. */
+  /** Causes faults, or further ones, for this long. When it resolves, all of them are repaired. */
   async rage(injectors: readonly (readonly Fault[])[], ms: number): Promise<void> {
-    this.#begunAt = systemClock.monotonic();
-    const until = this.#begunAt + ms;
+    this.#begunAt ||= systemClock.monotonic();
+    const until = systemClock.monotonic() + ms;
     const busy = injectors
       .slice(0, INJECTORS_MAX)
       .filter((faults) => faults.length > 0)
-      .map((faults, index) => this.#inject(faults, until, chanceFor(this.#seed, `hand ${index}`)));
+      .map((faults) => this.#inject(faults, until));
     await Promise.all(busy);
   }
 
-  async #inject(faults: readonly Fault[], until: number, chance: Chance): Promise<void> {
+  async #inject(faults: readonly Fault[], until: number): Promise<void> {
+    const chance = chanceFor(this.#seed, `hand ${this.#injectors}`);
+    this.#injectors += 1;
     let left: Fault[] = [];
     const untilThen = (ms: number) => Math.max(0, Math.min(ms, until - systemClock.monotonic()));
     for (;;) {

@@ -51,7 +51,7 @@ export interface Case {
   readonly compared: number;
   /** Whether the run waited until retention was over. */
   readonly cleaned: boolean;
-  /** The results of checks that only this kind of store has. */
+  /** The results of checks that need the store. */
   readonly targetRows?: readonly Row[];
 }
 
@@ -187,7 +187,7 @@ type CommonInvariant = Exclude<
   Invariant,
   | "C1"
   | `E${number}`
-  | "I19"
+  | `I${19 | 20 | 21}`
   | PromiseName
   | "P1"
   | "P2"

@@ -34,6 +34,7 @@ const PRESENT = ["worker/", "reclaimed/", "blocked/", "agent/", "beat/"];
 /** Keys that remain when all tasks are gone; the record of a lost call does for a day. */
 const LASTING = [
   "meta",
+  "lane/",
   "deploy/",
   "queue/",
   "schedule/",
