@@ -24,6 +24,7 @@ export const CORE = [
   // The data of all earlier releases, and the programs of the previous one.
   "test/system/compat/stored-data.test.ts",
   "test/system/compat/copied-stores.long.test.ts",
+  "test/system/compat/upgraded-stores.long.test.ts",
   "test/system/compat/previous-programs.long.test.ts",
   "test/repo/package/package.long.test.ts",
   "test/features/cli/first-hour.long.test.ts",

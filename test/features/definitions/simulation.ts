@@ -3,6 +3,7 @@ import { expect } from "vitest";
 import type { Random } from "../../../src/base/values/random.ts";
 import { createSeededRandom } from "../../../src/testing/seeded-random.ts";
 import { noteEvents } from "../../support/events.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import {
   countOf,
   createFleet,
@@ -183,6 +184,7 @@ class Deploys {
 /** Takes so many random steps. With `older`, some of the processes have that release. */
 export async function simulateDeploys(seed: number, steps: number, older?: Release): Promise<void> {
   await using fleet = await createFleet();
+  if (older) await useThirdLayout(fleet.world.store);
   using ticks = noteEvents("etask:schedule:ticked");
   const deploys = new Deploys(fleet, createSeededRandom(seed), older);
   for (let step = 0; step < steps; step += 1) await deploys.step(step === 0);

@@ -1,6 +1,7 @@
 /** The previous release posts the alerts that we have stored, and we post those that it has. */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
@@ -12,6 +13,7 @@ test.each(["previous", "current"])("alerts that the %s release has stored go on"
   const old = await loadRelease(PREVIOUS_RELEASE);
   const [one, other] = first === "previous" ? [old, current] : [current, old];
   const { clock, random, storage, drive } = createWorld();
+  await useThirdLayout(storage.open());
   const posts: current.AlertPost[] = [];
   const start = async (etask: typeof current, send: current.AlertSender) => {
     const pay = etask.defineTask({

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { again } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const HOUR = 3_600_000;
@@ -47,6 +48,7 @@ const TASK = /([+,-]?)(plain|flow|order|once|saga)[^/#]*(\/leaf)?[^#]*(#(?:spec|
  */
 test("compat: tasks with steps and limits stand where older processes do not look", async () => {
   await using world = createWorld(7);
+  await useThirdLayout(world.store);
   const { clock } = world;
   const leaf = defineTask({
     name: "leaf",

@@ -1,6 +1,7 @@
 /** Schedules that a Beat of the previous release runs. */
 import { expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
 import { loadRelease } from "./load-release.ts";
@@ -8,6 +9,7 @@ import { loadRelease } from "./load-release.ts";
 test("a Beat of the previous release runs a schedule with ? and 5/20 at its times", async () => {
   const old = await loadRelease(PREVIOUS_RELEASE);
   await using world = createWorld();
+  await useThirdLayout(world.store);
   const { clock, random, storage, drive } = world;
   const app = await world.app([current.defineTask({ name: "report", run() {} })]);
   await drive(app.schedules.create("created", { task: "report", cron: "5/20 0 ? * TUE" }));
@@ -27,6 +29,7 @@ test("a Beat of the previous release runs a schedule with ? and 5/20 at its time
 test("a run that a Beat of the previous release has created knows its tick", async () => {
   const old = await loadRelease(PREVIOUS_RELEASE);
   await using world = createWorld();
+  await useThirdLayout(world.store);
   const { clock, random, storage, drive } = world;
   const seen: unknown[] = [];
   const task = current.defineTask({

@@ -2,6 +2,7 @@
 import { beforeAll, expect, test } from "vitest";
 import { createFleet, type Release } from "../../features/definitions/fleet.ts";
 import { simulateDeploys } from "../../features/definitions/simulation.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { steps } from "../../support/schedules.ts";
 import { loadRelease } from "./load-release.ts";
@@ -15,6 +16,7 @@ test.each(["worker", "beat"] as const)(
   "definitions: none returns while a %s of the previous release declares another",
   async (role) => {
     await using fleet = await createFleet();
+    await useThirdLayout(fleet.world.store);
     await (await fleet.start("producer", 0, { release })).stop();
     const older = await fleet.start(role, 1, { release });
     await fleet.start("worker", 0);

@@ -8,6 +8,7 @@ import * as currentRpc from "../../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { withNarrowRole } from "../../features/fleets/virtual-fleet.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 
@@ -24,6 +25,7 @@ async function openMixed(options: { atMostOnce?: boolean; agent?: string } = {})
   const oldRpc: typeof currentRpc = await import(join(folder, "dist/tasks/rpc/index.js"));
   const releases = { old: { ...old, ...oldRpc }, new: { ...current, ...currentRpc } };
   const storage = createMemoryStorage({ clock: systemClock });
+  await useThirdLayout(storage.open());
   const ends: (() => unknown)[] = [];
   const calls: { call: currentRpc.AgentCall; end(result: unknown): void }[] = [];
   const open = async (release: Release) => {

@@ -1,6 +1,7 @@
 /** Waits for hooks and for replaced tasks during a deploy from the previous release. */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
@@ -16,6 +17,7 @@ beforeAll(() => buildRelease(PREVIOUS_RELEASE).then(() => {}), 2 * HANG_MS);
 async function play(way: "hook" | "replace", mix: readonly [Release, Release, Release | "no"]) {
   const old = await loadRelease(PREVIOUS_RELEASE);
   const { clock, random, storage, drive } = createWorld();
+  await useThirdLayout(storage.open());
   const times: { ended?: number; second?: number } = {};
   const slow = async () => {
     await new Promise<void>((resolve) => clock.after(WAIT_MS, resolve));

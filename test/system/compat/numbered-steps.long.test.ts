@@ -2,6 +2,7 @@
 import { beforeAll, expect, test } from "vitest";
 import { defineTask } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
@@ -12,6 +13,7 @@ beforeAll(() => buildRelease(PREVIOUS_RELEASE).then(() => {}), 2 * HANG_MS);
 test("numbered steps: the previous release shows them, and its Beat removes them", async () => {
   const old = await loadRelease(PREVIOUS_RELEASE);
   await using world = createWorld();
+  await useThirdLayout(world.store);
   const { clock, storage, store, drive } = world;
   const send = defineTask({ name: "send", run: (n: number) => n });
   const flow = defineTask({

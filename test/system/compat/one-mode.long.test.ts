@@ -4,6 +4,7 @@
  */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
@@ -24,6 +25,7 @@ beforeAll(async () => {
 async function openShop() {
   const world = createWorld();
   const { clock, random, storage, drive } = world;
+  await useThirdLayout(world.store);
   const reader = await world.app([], { beat: false });
   const done: string[] = [];
   const deploy = async (etask: typeof current, code: Code, time: current.Duration) => {

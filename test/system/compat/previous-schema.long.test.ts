@@ -3,6 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { FUNCTIONS_VERSION } from "../../../src/store/postgres/sql/install.ts";
 import { connect } from "../../stores/postgres/support.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease, type Version } from "./load-release.ts";
@@ -83,6 +84,8 @@ test("previous schema: its worker carries out our cancel with tx and undo", asyn
 test("previous schema: its release works on a new schema, and changes no function", async () => {
   const store = newStoreIn(server().url);
   const schema = new URL(store).searchParams.get("schema");
+  await using opened = await current.openStore(store);
+  await useThirdLayout(opened);
   await using app = await current.createApp({ store, logger: false });
   const functions = () =>
     server().sql(`select proname, xmin::text from pg_proc

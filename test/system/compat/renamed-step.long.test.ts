@@ -1,6 +1,7 @@
 /** A renamed step in a store that the previous release shares. */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
@@ -11,6 +12,7 @@ beforeAll(() => buildRelease(PREVIOUS_RELEASE).then(() => {}), 2 * HANG_MS);
 test("formerly: the previous release's pause is explained, and a rollback to it works", async () => {
   const old = await loadRelease(PREVIOUS_RELEASE);
   const { clock, random, storage, drive } = createWorld();
+  await useThirdLayout(storage.open());
   const done: string[] = [];
   const start = async (etask: typeof current, release: string, name: string, options = {}) => {
     const order = etask.defineTask({

@@ -5,6 +5,7 @@ import { ChatRefusedError, createChatHandler } from "../../../src/dashboard/inde
 import * as current from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { connect } from "../../stores/postgres/support.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
@@ -41,6 +42,8 @@ test.each([
   ["this release", "SQL"],
 ] as const)("always: with a worker of %s, a late call by %s succeeds", async (who, by) => {
   const store = newStoreIn(server().url);
+  await using opened = await current.openStore(store);
+  if (who === PREVIOUS_RELEASE) await useThirdLayout(opened);
   await using app = await current.createApp({ store, logger: false });
   await using worker = await work(who === PREVIOUS_RELEASE ? old : current, store);
   await app.tasks.enqueue("job", "late", { unique });
@@ -60,6 +63,7 @@ test.each([
 
 test("always: an older worker runs the task if the cancel was in time", async () => {
   const storage = createMemoryStorage();
+  await useThirdLayout(storage.open());
   await using app = await current.createApp({ store: storage.open(), logger: false });
   const first = await app.tasks.enqueue("job", "first", { unique });
   const next = await app.tasks.enqueue("job", "next", { unique });
@@ -70,6 +74,7 @@ test("always: an older worker runs the task if the cancel was in time", async ()
 
 test("always: a chat's turn runs on an older worker after one that ignored its cancel", async () => {
   const storage = createMemoryStorage();
+  await useThirdLayout(storage.open());
   await using app = await current.createApp({ store: storage.open(), logger: false });
   await using worker = await work(old, storage.open());
   const chats = createChatHandler(app, {

@@ -136,12 +136,12 @@ describe("the directory of an embedded store", () => {
     await using fixture = await setup();
     const url = `embedded:${fixture.directory}`;
     const app = await createApp({ store: url });
-    const meta = put("meta", Buffer.from('{"v":1,"schema":4,"createdAt":0}'));
+    const meta = put("meta", Buffer.from('{"v":1,"schema":5,"createdAt":0}'));
     await app.store.commit([{ guards: [], writes: [meta] }]);
     const { code, message } = await refusal(() => createApp({ store: url }), app.store);
     await app.close();
     expect(code).toBe("SCHEMA_VERSION");
-    expect(message).toContain("layout version 4; this etask reads up to version 3. Upgrade");
+    expect(message).toContain("layout version 5; this etask reads up to version 4. Upgrade");
   });
 
   test.each(["", "garbage", "{}", "[]", '{"schema":"1"}', '{"schema":1,"__proto__":{}}', "\xff"])(

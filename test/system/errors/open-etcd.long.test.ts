@@ -246,12 +246,12 @@ describe("an etcd without users", () => {
 
   test("is refused when its keys are of a newer layout", async () => {
     await using app = await createApp({ store: `${plain.url}/newer` });
-    const meta = put("meta", Buffer.from('{"v":1,"schema":4,"createdAt":0}'));
+    const meta = put("meta", Buffer.from('{"v":1,"schema":5,"createdAt":0}'));
     await app.store.commit([{ guards: [], writes: [meta] }]);
     const open = () => createApp({ store: `${plain.url}/newer` });
     const { code, message } = await refusal(open, app.store);
     expect(code).toBe("SCHEMA_VERSION");
-    expect(message).toContain("layout version 4; this etask reads up to version 3. Upgrade");
+    expect(message).toContain("layout version 5; this etask reads up to version 4. Upgrade");
     await expectWorks(`${plain.url}/newer/or-not`);
   });
 });
