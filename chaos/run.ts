@@ -21,11 +21,11 @@ import { agentFaults } from "./agent-faults.ts";
 import { Observer } from "./observer.ts";
 import { gather } from "./oracle/evidence.ts";
 import { finding, judge, type Verdict } from "./oracle/judge.ts";
-import { listRows } from "./oracle/list-rows.ts";
+import { compareListsNow, listRows } from "./oracle/list-rows.ts";
 import { compareStore, leftovers } from "./oracle/remains.ts";
 import { storyOf } from "./oracle/story.ts";
 import { processFaults } from "./process-faults.ts";
-import { deleteDamaged, recordFaults } from "./record-faults.ts";
+import { recordFaults } from "./record-faults.ts";
 import { Recorder } from "./recorder.ts";
 import { type Happened, Storm } from "./storm.ts";
 import type { Fault, Target } from "./targets/target.ts";
@@ -134,6 +134,7 @@ class Run {
     this.#calmAt = systemClock.monotonic();
     const drainMs = await this.#drain();
     this.#tell(drainMs === undefined ? "not everything has ended" : "everything has ended");
+    const lists = await compareListsNow(this.#store, seed);
     const cleaned = this.#options.clean && drainMs !== undefined;
     if (cleaned) await this.#clean();
     await this.#stop();
@@ -141,9 +142,6 @@ class Run {
     await this.#lookAround(cleaned, drainMs !== undefined);
     this.#tell("nothing is left, or it stays");
     const compared = await this.#compare();
-    // Counts include damaged entries.
-    await deleteDamaged(this.#store);
-    const lists = await listRows(this.#store, recorder.history, seed);
     const timeOf = (wall: number) => wall - EPOCH_MS;
     const evidence = gather(this.#options.directory, (at) => timeOf(at + wallOffset));
     for (const { name, accidents } of this.#actors) {
@@ -157,7 +155,7 @@ class Run {
       ...{ skewMs, calls: this.#observer.calls, methods: this.#observer.methods },
       freeMs: this.#starts.longestMs,
       findings: this.#findings,
-      targetRows: [...lists, ...((await this.#target.check?.()) ?? [])],
+      targetRows: [...listRows(recorder.history, lists), ...((await this.#target.check?.()) ?? [])],
     });
     const lives = this.#actors.reduce((sum, actor) => sum + actor.lives, 0);
     await this.#keep(storm.happened, verdict);

@@ -9,11 +9,11 @@ import type { Store, WatchBatch } from "../src/store/store.ts";
 import { StoreError } from "../src/store/store-errors.ts";
 import { AGENTS_RANGE, AWAY_RANGE, META_KEY, WORKERS_RANGE } from "../src/task/keys/keyspace.ts";
 import { isByKey } from "../src/task/keys/lane-keys.ts";
-import { NOTICE_MS } from "../src/task/processes/index-fill.ts";
+import { FILL_DELAY_MS } from "../src/task/processes/index-fill.ts";
 import { deleteDamaged } from "./record-faults.ts";
 
 /** The faults go on for this long: the command's wait, and its three starts. */
-export const UPGRADE_STORM_MS: number = NOTICE_MS + 10_000;
+export const UPGRADE_STORM_MS: number = FILL_DELAY_MS + 10_000;
 
 const RUNS_MAX = 40;
 const AGAIN_MS = 1_000;

@@ -39,8 +39,8 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: INDEXING_STORE,
-        find: "(writesIndex || !part.writes.some(isEntryPut))",
-        replace: "true",
+        find: "writesIndex ? fits : fitsWithoutIndex",
+        replace: "fits",
       },
     ],
     caughtBy: ["I20"],
@@ -51,7 +51,13 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     name: "indexed as it was",
     bug: "An upgrade lists a task in a state that it has left, and nothing deletes that entry.",
     source: "considered during development",
-    edits: [{ file: INDEX_FILL, find: "guards: taskAsRead(task)", replace: "guards: []" }],
+    edits: [
+      {
+        file: "src/task/processes/late-entry.ts",
+        find: "guards: taskAsRead(task)",
+        replace: "guards: []",
+      },
+    ],
     caughtBy: ["I20"],
     when: "A task is cancelled while the upgrade's write of its entry is under way.",
     plan: definePlan({

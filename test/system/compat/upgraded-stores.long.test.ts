@@ -126,7 +126,8 @@ test.each(CASES)("upgraded store: the retention of %s leaves no entry", async (_
   app.createBeat().start();
   await vi.waitFor(async () => {
     // The Beat starts a workflow again that has ended with an unread `signalOrStart`.
-    await app.tasks.removeMany({ state: "pending" });
+    const { ids } = await app.tasks.cancelMany({ state: "pending" }, { undo: false });
+    for (const id of ids) await app.tasks.remove(id);
     expect(await keysUnder(store, "task/")).toEqual([]);
   }, HANG_MS);
   await vi.waitFor(async () => expect(await keysUnder(store, "expire/")).toEqual([]), HANG_MS);
