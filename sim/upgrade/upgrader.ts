@@ -1,4 +1,4 @@
-/** An operator who runs `etask store upgrade` until the index is whole, under the world's faults. */
+/** An operator who runs `etask store upgrade` until the index is whole, under faults. */
 import { isEtaskError } from "../../src/base/errors.ts";
 import { upgradeLayout } from "../../src/task/processes/layout-upgrade.ts";
 import { phaseOf } from "../lists/task-facts.ts";

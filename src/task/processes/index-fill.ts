@@ -20,7 +20,7 @@ import { lanePart } from "./indexing-store.ts";
 import { indexTask } from "./late-entry.ts";
 import { LAYOUT_VALID_MS } from "./layout-monitor.ts";
 
-/** The value of `unindexed` until `FILL_DELAY_MS` have passed. It precedes the keys of all tasks. */
+/** The value of `unindexed` until `FILL_DELAY_MS` have passed. It precedes all keys of tasks. */
 export const ALL_UNINDEXED = "task";
 
 /** A commit is sent again for up to 9 s (`store/resolving-store.ts`), and may then arrive late. */

@@ -1,4 +1,4 @@
-/** `etask store upgrade` in simulated worlds. `npm run sim -- --upgrade --seed N` shows a failure. */
+/** `etask store upgrade` in simulations. `npm run sim -- --upgrade --seed N` shows a failure. */
 import { expect, test } from "vitest";
 import { findingText } from "../../../sim/oracle/finding.ts";
 import { runSeeds } from "../../../sim/seeds.ts";
