@@ -104,8 +104,9 @@ export class IndexCheck {
   }
 }
 
-function laneOf({ state, queue, name, isChild, isDeadLetter }: TaskFacts): string {
-  return `${state}/${queue}/${name}${isChild && !isDeadLetter ? "+" : ""}`;
+function laneOf({ state, queue, name, isChild, isDeadLetter, isUnkept }: TaskFacts): string {
+  const mark = isChild && !isDeadLetter ? "+" : isUnkept ? "!" : "";
+  return `${state}/${queue}/${name}${mark}`;
 }
 
 function listingsIn({ key, value }: Entry): Listing[] {

@@ -5,6 +5,7 @@ import { pagesOf, prefixRange } from "../../src/store/range.ts";
 import type { Entry, Store } from "../../src/store/store.ts";
 import type { SpecRecord } from "../../src/task/records/spec-record.ts";
 import type { TaskState } from "../../src/task/records/state.ts";
+import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
 
 /** A stored task. */
@@ -18,7 +19,9 @@ export interface TaskFacts {
   readonly isDeadLetter: boolean;
   /** Readers no longer show it. */
   readonly isBeingRemoved: boolean;
-  /** It has ended with a retention of 0 and without steps, so the index may lack it. */
+  /** It has ended with a retention of 0. */
+  readonly isUnkept: boolean;
+  /** Such a success without steps, which the index leaves out. */
   readonly isFleeting: boolean;
   /** The time that `since` tests. */
   readonly changedMs: number;
@@ -58,8 +61,11 @@ export function factsOf(id: string, records: TaskRecords): TaskFacts | undefined
     stored;
   const reports = state === "running" ? [fields("progress"), fields("cancel")] : [];
   const sequence = stored.sequence ?? spec.sequence ?? id.slice(-ULID_LENGTH);
-  const enteredMs = state === "running" ? (stored.takenAt ?? 0) : at;
+  const isNew = state === "scheduled" && !stored.attempt;
+  const enqueuedMs = isNew ? decodeTime(spec.sequence ?? id.slice(-ULID_LENGTH)) : 0;
+  const enteredMs = state === "running" ? (stored.takenAt ?? 0) : Math.max(at, enqueuedMs);
   const isChild = spec.parent !== undefined;
+  const isUnkept = stored.expireAt === at && !isChild && isFinal(state);
   return {
     id,
     name: spec.name,
@@ -68,7 +74,8 @@ export function factsOf(id: string, records: TaskRecords): TaskFacts | undefined
     isChild,
     isDeadLetter: state === "failed" && (!isChild || stored.undo === UNDO_RUNS),
     isBeingRemoved: fields("progress").removing === (records.get("state")?.modRevision ?? 0),
-    isFleeting: stored.expireAt === at && !isChild && stored.steps !== 1,
+    isUnkept,
+    isFleeting: isUnkept && state === "succeeded" && stored.steps !== 1,
     changedMs: Math.max(at, ...reports.map((report) => Number(report.at ?? 0))),
     sortedMs: state === "pending" ? decodeTime(sequence) : enteredMs,
   };

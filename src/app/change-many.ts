@@ -37,7 +37,8 @@ import type { TaskServices } from "./task-services.ts";
  * One kind of bulk operation. `can` says whether a task's state allows the change, and `act` makes
  * the change to one task.
  */
-export interface BulkChange extends Pick<ManyWork, "can" | "act" | "concerns" | "parentsFirst"> {
+export interface BulkChange
+  extends Pick<ManyWork, "can" | "act" | "concerns" | "parentsFirst" | "removes"> {
   /** The states to select, unless the filter names others. */
   readonly state: readonly TaskState[];
   /** A condition besides the filter. */

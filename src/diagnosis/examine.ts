@@ -113,7 +113,10 @@ function layoutFinding(
   const plan = advise(undefined, "etask store upgrade --dry-run");
   if (unindexed !== undefined) {
     const headline = `the upgrade to layout ${schema} is still running, or was interrupted`;
-    const details = ["Until it is complete, lists and bulk changes read all tasks"];
+    const details = [
+      "Until it is complete, lists and bulk changes read all tasks",
+      "To complete it, run the command below without --dry-run",
+    ];
     return warning("upgrade-incomplete", { headline, details }, plan);
   }
   const message = `key layout version ${schema}; this etask reads up to version ${LAYOUT_MAX}`;

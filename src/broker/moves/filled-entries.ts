@@ -28,7 +28,10 @@ export async function withFilledEntries(
 ): Promise<Part[]> {
   const unsure = new Set(removals.filter(({ entry }) => !namesOwnKey(entry)));
   const filledAt = unsure.size === 0 ? 0 : await fillRevision(store);
-  const older = [...unsure].filter(({ entry }) => entry.modRevision < filledAt);
+  // `etask store repair` indexes a task that an older release has ended later. It shares no entry.
+  const isOlder = ({ key, modRevision }: Entry) =>
+    modRevision < filledAt || (filledAt > 0 && !key.includes("#"));
+  const older = [...unsure].filter(({ entry }) => isOlder(entry));
   const olderParts = new Set(older.flatMap(({ parts }) => parts));
   const parts = removals.flatMap(({ parts }) => parts);
   if (olderParts.size === 0) return parts;

@@ -9,11 +9,12 @@ import { findStrandedTasks } from "../../beat/stranded-tasks.ts";
 import type { Store } from "../../index.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
 import { FILL_DELAY_MS } from "../../task/processes/index-fill.ts";
+import { addMissingEntries, dropStaleEntries } from "../../task/processes/index-repair.ts";
 import { indexingStore } from "../../task/processes/indexing-store.ts";
 import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-upgrade.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
-import { readMeta } from "../../task/records/meta.ts";
+import { hasWholeIndex, readMeta } from "../../task/records/meta.ts";
 import { type Cli, type GlobalOptions, storeChoiceOf, withStore } from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import { addStoreCopy } from "./store-copy.ts";
@@ -41,8 +42,8 @@ Examples:
 
 const REPAIR_HELP = `
 A running task that no live worker has is treated like any task of a lost worker. A delayed task
-that no index lists starts now, however late that is, or fails if its spec is damaged. The command
-reads all tasks.
+that no index lists starts now, however late that is, or fails if its spec is damaged. In layout 4,
+the command also corrects the index behind lists and counts. It reads all tasks.
 
 Examples:
   $ etask store repair --dry-run
@@ -51,7 +52,12 @@ Examples:
 
 const UNKNOWN_PROCESSES =
   "Producers, and Beats that do not lead, are not known to the store. Check that none of them " +
-  "runs an older etask: it could damage tasks, and cannot open the upgraded store.";
+  "runs an older etask: it could damage tasks, and cannot open the upgraded store. If one has " +
+  "run after the upgrade, stop it, and run: etask store repair";
+
+const RAISED =
+  "The layout is raised, so older releases can no longer open the store. Indexing its tasks " +
+  `begins within ${FILL_DELAY_MS / 1_000} s. If you interrupt it, run this command again.`;
 
 interface StoreOptions extends GlobalOptions {
   readonly dryRun?: boolean;
@@ -79,18 +85,18 @@ export function addStore(program: Command, cli: Cli): void {
       });
   add("upgrade", "Raises the store's layout to the newest one.", UPGRADE_HELP, upgrade);
   addStoreCopy(group, cli);
-  add("repair", "Repairs tasks that would never start or never end.", REPAIR_HELP, repair);
+  add("repair", "Repairs tasks that would never start, end or be listed.", REPAIR_HELP, repair);
   addRestoreCommands(group, cli);
 }
 
 async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<void> {
   const { output, clock } = cli;
-  const onProgress = (tasks: number) =>
-    output.status(
-      tasks === 0
-        ? "Waiting until all processes know of the new layout."
-        : `Indexing: ${tasks.toLocaleString("en")} tasks so far.`,
-    );
+  let hasBegun = false;
+  const onProgress = (tasks: number) => {
+    if (!hasBegun) output.note(RAISED);
+    hasBegun = true;
+    if (tasks > 0) output.status(`Indexing: ${tasks.toLocaleString("en")} tasks so far.`);
+  };
   const result = await upgradeLayout(store, { dryRun: options.dryRun, clock, onProgress }).finally(
     () => output.status(""),
   );
@@ -136,6 +142,16 @@ async function repair(cli: Cli, opened: Store, options: StoreOptions): Promise<v
   for (const orphan of orphans) await printOrphan(cli, store, orphan, options);
   if (!complete) output.note("More tasks may be stranded. Repair these, then search again.");
   else if (tasks.length + orphans.length === 0 && !output.json) output.line("No task is stranded.");
+  if (hasWholeIndex(meta)) await repairIndex(cli, opened, options);
+}
+
+async function repairIndex({ output }: Cli, store: Store, { dryRun = false }: StoreOptions) {
+  const missing = await addMissingEntries(store, dryRun);
+  const stale = await dropStaleEntries(store, dryRun);
+  if (missing + stale === 0) return;
+  if (output.json) return output.record({ index: { missing, stale }, changed: !dryRun });
+  const done = dryRun ? "would be" : "were";
+  output.line(`In the index of lists, entries ${done} added: ${missing}, and deleted: ${stale}.`);
 }
 
 /** Prints what has become of an orphan after the attempt to rescue it. */

@@ -16,7 +16,6 @@ import type { TaskList, TaskTab } from "../../client/contract.ts";
 import type { DeadLetter, TaskFilter, TaskView } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { requireId } from "../../task/keys/names.ts";
-import type { Selection } from "../../task/query/filter.ts";
 import { matchOf, type Query, selectionOf, type TaskOrder } from "../../task/query/query.ts";
 import { type Found, isOpenWorkflow, searchTasks } from "../../task/query/search.ts";
 import { readOutline } from "../../task/read/outline.ts";
@@ -164,7 +163,7 @@ async function listErrorGroup(
   tab: "failed" | "scheduled",
   { cursor, limit, text = "" }: PageRequest,
   range: RangeMs,
-  { fits, queues, names }: Selection,
+  { fits, queues, names }: Pick<Query, "fits" | "queues" | "names">,
 ): Promise<TabPage> {
   const { letters: failures, complete } = await (tab === "failed"
     ? readFailures(deps.store)

@@ -7,6 +7,7 @@
  * etcd cannot skip from one lane to the next without visiting the keys between them.
  *
  * - Child tasks have lanes of their own, `{name}+`, which a list of top-level tasks leaves out.
+ * - So have ended tasks with a retention of 0, `{name}!`, which the counts of a layer leave out.
  * - Successes that share an entry have `#{ULID}` in place of an id. If their names differ, the
  *   entry is in the lane `*`, and the directory has `*{name}` for each name.
  * - Pending tasks have only the directory, since `ready/` lists them. Running ones are in `hand/`.
@@ -20,7 +21,9 @@ export const LANE_MS_MAX = 9_999_999_999_999;
 /** In place of a name: the lane of shared entries with several names. */
 export const MIXED = "*";
 
-const CHILDREN = "+";
+/** After a name: the lanes of child tasks, and of tasks that are about to be removed. */
+export const CHILDREN = "+";
+export const UNKEPT = "!";
 
 /** The whole directory. */
 export const LANES_RANGE: KeyRange = prefixRange(PREFIX.lane);
@@ -36,8 +39,8 @@ export interface Lane {
 }
 
 /** `{state}/{queue}/{name}`, from which the keys of a lane are built. */
-export function laneOf(state: string, queue: string, name: string, isChild = false): string {
-  return `${state}/${queue}/${name}${isChild ? CHILDREN : ""}`;
+export function laneOf(state: string, queue: string, name: string, mark: string = ""): string {
+  return `${state}/${queue}/${name}${mark}`;
 }
 
 /** The key of a lane in the directory. */
@@ -52,13 +55,13 @@ export function lanesOfState(state: string): KeyRange {
 
 /** Parses a key of the directory; `undefined` for other keys. */
 export function parseLaneKey(key: string): Lane | undefined {
-  const [, state, queue, mixed, name, children] = LANE_KEY.exec(key) ?? [];
+  const [, state, queue, mixed, name, mark] = LANE_KEY.exec(key) ?? [];
   if (!state || !queue || !name) return undefined;
-  const prefix = `${PREFIX.by}${state}/${queue}/${mixed || name}${children}/`;
-  return { state, queue, name, hasChildren: children !== "", prefix };
+  const prefix = `${PREFIX.by}${state}/${queue}/${mixed || name}${mark}/`;
+  return { state, queue, name, hasChildren: mark === CHILDREN, prefix };
 }
 
-const LANE_KEY = /^lane\/([a-z]+)\/([^/]+)\/(\*?)([^/+]+)(\+?)$/;
+const LANE_KEY = /^lane\/([a-z]+)\/([^/]+)\/(\*?)([^/+!]+)([+!]?)$/;
 
 /** How the keys of a lane's entries begin. */
 export function byLane(lane: string): string {

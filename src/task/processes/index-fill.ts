@@ -16,6 +16,7 @@ import { META_KEY, tasksRange } from "../keys/keyspace.ts";
 import { readTasks } from "../read/read-tasks.ts";
 import { joinTask } from "../read/task-reader.ts";
 import { encodeLayout, readMeta } from "../records/meta.ts";
+import { dropStaleEntries } from "./index-repair.ts";
 import { lanePart } from "./indexing-store.ts";
 import { indexTask } from "./late-entry.ts";
 import { LAYOUT_VALID_MS } from "./layout-monitor.ts";
@@ -49,7 +50,7 @@ export async function fillIndex(store: Store, { clock, onProgress }: FillDeps): 
     if (meta.unindexed === undefined) return;
     onProgress?.(tasks);
     const mustWait = meta.unindexed === ALL_UNINDEXED;
-    const filled = await (mustWait ? waitForNotice(clock) : fillFrom(store, meta.unindexed));
+    const filled = await (mustWait ? prepare(store, clock) : fillFrom(store, meta.unindexed));
     tasks += filled.tasks;
     const writes = [put(META_KEY, encodeLayout(meta.schema, { ...meta, unindexed: filled.next }))];
     const guards = [keyUnchanged(META_KEY, entry.modRevision)];
@@ -57,9 +58,12 @@ export async function fillIndex(store: Store, { clock, onProgress }: FillDeps): 
   }
 }
 
-/** The wait is a step of its own, so that it is not repeated after an interruption. */
-async function waitForNotice(clock: Clock) {
-  await clock.sleep(FILL_DELAY_MS);
+/**
+ * A step of its own, so that the wait is not repeated after an interruption. Older releases have
+ * left the entries of the tasks that they have changed, if these came from users' transactions.
+ */
+async function prepare(store: Store, clock: Clock) {
+  await Promise.all([clock.sleep(FILL_DELAY_MS), dropStaleEntries(store)]);
   return { tasks: 0, next: tasksRange("").start };
 }
 

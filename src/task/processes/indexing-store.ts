@@ -54,7 +54,7 @@ class IndexingStore extends PassingStore {
       requests: inbox.requests,
       read: (tx, keys) => inbox.read(tx, keys),
       pending: (key, tx) => inbox.pending(key, tx),
-      put: (tx, deposits) => inbox.put(tx, deposits.map(this.#fitDeposit)),
+      put: (tx, deposits) => inbox.put(tx, deposits.map(withLanes)),
     };
   }
 
@@ -152,28 +152,17 @@ class IndexingStore extends PassingStore {
       await this.below.commit([{ guards: [], writes: [write] }]);
     } else await indexTask(this.below, await readTask(this.below, id));
   }
+}
 
-  /** A user's transaction may be rolled back, so only a read shows that a deposit's lane exists. */
-  readonly #fitDeposit = (deposit: Deposit): Deposit => {
-    const { others } = deposit;
-    if (!this.#layout.writesIndex) {
-      return { ...deposit, others: others.filter(({ key }) => !isByKey(key)) };
-    }
-    const unknown = others.flatMap(lanesOf).filter(this.#isUnknown);
-    for (const lane of unknown) this.#lookUp(lane);
-    const lanes = unknown.map((lane) => ({ key: laneKey(lane), value: EMPTY }));
-    return { ...deposit, others: [...others, ...lanes] };
-  };
-
-  #lookUp(lane: string): void {
-    const lanes = this.#lanes;
-    if (lanes.has(lane)) return;
-    const reading = this.below.get(laneKey(lane)).catch(() => undefined);
-    lanes.set(
-      lane,
-      reading.then((entry) => (entry ? lanes.set(lane, true) : lanes.delete(lane))),
-    );
-  }
+/**
+ * A user's transaction commits at an unknown time, perhaps after an upgrade or a restore. So a
+ * deposit has its entries and lanes in every layout.
+ */
+function withLanes(deposit: Deposit): Deposit {
+  const lanes = deposit.others
+    .flatMap(lanesOf)
+    .map((lane) => ({ key: laneKey(lane), value: EMPTY }));
+  return { ...deposit, others: [...deposit.others, ...lanes] };
 }
 
 /** The part that puts a lane into the directory. */

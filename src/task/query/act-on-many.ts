@@ -22,9 +22,10 @@ import { PastStore } from "../../store/past-store.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 import type { IfRevision } from "../changes/if-revision.ts";
-import { requireId } from "../keys/names.ts";
+import { isId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import type { TaskView } from "../read/view.ts";
+import { wrongCursor } from "./listing.ts";
 import { ORDERS } from "./on-demand.ts";
 import { AS_OF, type Pinned } from "./pin.ts";
 import { matchOf, type Query, queryTasks } from "./query.ts";
@@ -32,6 +33,8 @@ import { matchOf, type Query, queryTasks } from "./query.ts";
 const PAGE_SIZE = 500;
 /** Tries before a task that keeps changing is skipped. */
 const TRIES_MAX = 10;
+/** Fewer removed tasks are not worth a search for their entries in the index. */
+const STALE_MAX = 100;
 /** Most ids in a report. */
 export const IDS_KEPT = 1_000;
 /**
@@ -85,6 +88,8 @@ export interface ManyWork extends Omit<Query, "limit" | "cursor"> {
   readonly concerns?: (task: TaskView, store: Store) => Promise<boolean>;
   /** Changes a workflow before its steps, so that it cannot react to their change. */
   readonly parentsFirst?: boolean;
+  /** The change removes the task. */
+  readonly removes?: boolean;
   /** Whether the task can be changed in its present state; dry runs use it, too. */
   can(task: TaskView): boolean;
   /**
@@ -109,7 +114,7 @@ export function splitManyOptions<T extends ManyOptions>(
   requireKnownKeys(what, given, [...OPTIONS, ...others]);
   const { dryRun, limit, cursor, onProgress, signal, [AS_OF]: asOf, ...own } = given;
   requireBoolean("dryRun", dryRun ?? false);
-  if (cursor !== undefined) requireId(cursor);
+  if (cursor !== undefined && !isId(cursor)) throw wrongCursor(cursor);
   if (onProgress !== undefined && typeof onProgress !== "function") {
     throw new InvalidOptionsError(`onProgress must be a function; got ${shown(onProgress)}.`);
   }
@@ -129,11 +134,12 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     ...given,
     fits: (task, view) => task.createRevision <= startRevision && given.fits(task, view),
   };
-  const { idsFromIndex } = ORDERS.loaded ?? (await ORDERS.load());
+  const { idsFromIndex, dropFromSharedEntries } = ORDERS.loaded ?? (await ORDERS.load());
   const collected = await idsFromIndex({ ...work, cursor: undefined, limit });
   const ids: string[] = [];
   let done = 0;
   let skipped = 0;
+  const removed = new Set<string>();
   let { cursor } = options;
   do {
     signal?.throwIfAborted();
@@ -148,12 +154,17 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
       const acted = await readBoundedThrough(group, act, CHANGES_AT_ONCE);
       finished.push(...group.flatMap(({ id }, index) => (acted[index] ? [id] : [])));
     }
+    if (work.removes && !dryRun) for (const id of finished) removed.add(id);
     done += finished.length;
     skipped += tasks.length - finished.length;
     ids.push(...finished.slice(0, IDS_KEPT - ids.length));
     cursor = page.cursor;
     onProgress?.({ ids: finished, done, skipped, cursor });
   } while (cursor !== undefined && done < limit);
+  if (removed.size >= STALE_MAX) {
+    // The tasks are gone, so a failure here, as on a full etcd, only leaves lists slower.
+    await dropFromSharedEntries({ ...work, cursor, limit }, removed, startRevision).catch(() => {});
+  }
   return { done, skipped, ids, cursor };
 }
 

@@ -3,15 +3,22 @@ import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import type { KeyRange } from "../../store/range.ts";
 import { afterTask, TASK_KEYS_MAX, tasksRange } from "../keys/keyspace.ts";
-import { requireId } from "../keys/names.ts";
+import { isId } from "../keys/names.ts";
 import { costOf, readTasks, type TasksRead } from "../read/read-tasks.ts";
 import { joinTask } from "../read/task-reader.ts";
-import type { IndexSlice, Listing } from "./listing.ts";
+import { type IndexSlice, type Listing, wrongCursor } from "./listing.ts";
 
 /** The keys of the tasks with the prefix that follow the cursor, which is an id. */
 export function rangeAfterCursor({ prefix, cursor }: Listing): KeyRange {
   const { start, end } = tasksRange(prefix);
-  return { start: cursor === undefined ? start : afterTask(requireId(cursor)), end };
+  const id = idInCursor(cursor);
+  return { start: id === undefined ? start : afterTask(id), end };
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for the cursor of a list in another order. */
+export function idInCursor(cursor: string | undefined): string | undefined {
+  if (cursor === undefined || isId(cursor)) return cursor;
+  throw wrongCursor(cursor);
 }
 
 /** The keys of a first read. Most tasks have two or three, and usually all tasks match. */

@@ -8,13 +8,13 @@
  */
 import { nextTurn } from "../../base/time/clock.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import { originOf } from "../../store/passing-store.ts";
 import type { KeyRange } from "../../store/range.ts";
-import type { Entry } from "../../store/store.ts";
+import type { Entry, Store } from "../../store/store.ts";
 import { laneRange } from "../keys/lane-keys.ts";
-import { requireId } from "../keys/names.ts";
 import { readyRange } from "../keys/ready-keys.ts";
 import { listInFlightIds } from "../read/running-view.ts";
-import { scanById } from "./by-id.ts";
+import { idInCursor, scanById } from "./by-id.ts";
 import type { Selection } from "./filter.ts";
 import { GrowingPages, type OpenIndex, tasksInLane, tasksInQueue } from "./lanes.ts";
 import type { CollectedIds, Listing, Slices, TimePosition } from "./listing.ts";
@@ -33,6 +33,9 @@ const READS_AT_ONCE = 16;
 const FIRST_READ = 32;
 const SLICE_SIZE = 1_000;
 
+/** By store, the ids that were scanned last. The next page of that list begins with a scan too. */
+const lastScanned = new WeakMap<Store, readonly string[]>();
+
 /** Whether the index can rule out any task for this filter. */
 export function isNarrowed({ states, queues, names, sinceMs }: Selection): boolean {
   return (states ?? queues ?? names) !== undefined || sinceMs > 0;
@@ -43,9 +46,13 @@ export async function* indexedById(listing: Listing, index: OpenIndex): Slices {
   const collector = new IdCollector(listing, index);
   const scan = scanById(listing);
   let { cursor } = listing;
-  let collected = await collector.collect(Math.max(IDS_MIN, IDS_PER_TASK * listing.limit));
+  const scanned = lastScanned.get(originOf(listing.store));
+  const continuesScan = cursor !== undefined && scanned?.includes(cursor);
+  const credit = continuesScan ? 0 : Math.max(IDS_MIN, IDS_PER_TASK * listing.limit);
+  let collected = await collector.collect(credit);
   while (!collected) {
     const { value: slice } = await scan.next();
+    lastScanned.set(originOf(listing.store), slice?.listed.map(({ id }) => id) ?? []);
     // A watch must begin at the earlier of the two revisions.
     if (slice) yield { ...slice, revision: index.revision };
     if (slice?.cursor === undefined) return;
@@ -66,7 +73,7 @@ export function collectIds(
 
 /** Lists the collected ids that follow the cursor. */
 export async function* slicesAfter({ ids, revision }: CollectedIds, cursor?: string): Slices {
-  const after = cursor === undefined ? undefined : requireId(cursor);
+  const after = idInCursor(cursor);
   let from = after === undefined ? 0 : ids.findLastIndex((id) => id <= after) + 1;
   do {
     const listed = ids.slice(from, from + SLICE_SIZE).map((id) => ({ id, cursor: id }));

@@ -2,15 +2,16 @@
  * Opens the index of tasks (`keys/lane-keys.ts`) for one list, and reads its entries. All reads are
  * at one revision, so a task that changes its state meanwhile is in exactly one place.
  */
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { PastStore } from "../../store/past-store.ts";
-import { afterKey, type KeyRange } from "../../store/range.ts";
+import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { LANES_RANGE, type Lane, parseByKey, parseLaneKey } from "../keys/lane-keys.ts";
-import { queuedMs } from "../keys/ready-keys.ts";
+import { queuedMs, readyRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
@@ -18,6 +19,10 @@ import { decodeSharedEnds } from "../records/entry-records.ts";
 import { hasWholeIndex } from "../records/meta.ts";
 import type { Selection } from "./filter.ts";
 import type { Listing, TimePosition } from "./listing.ts";
+
+const LANES_PER_READ = 64;
+/** On etcd, a range of more keys is read through a `PageReader`, which takes many reads a page. */
+const SHORT_RANGE_KEYS = 50_000;
 
 /** The places in which the tasks of a list can be. */
 export interface OpenIndex {
@@ -46,10 +51,37 @@ export async function openIndex(listing: Listing): Promise<OpenIndex | undefined
   return {
     store,
     revision,
-    lanes: [...new Set(listed.map(({ prefix }) => prefix))],
-    pendingIn: [...new Set(pending.map(({ queue }) => queue))],
+    lanes: await withoutEmpty(
+      store,
+      listed.map(({ prefix }) => prefix),
+    ),
+    pendingIn: (
+      await withoutEmpty(
+        store,
+        pending.map(({ queue }) => readyRange(queue).start),
+      )
+    ).map((prefix) => prefix.split("/")[1] as string),
     hasRunning: listing.states?.includes("running") ?? true,
   };
+}
+
+/**
+ * The distinct prefixes, without most of those that have no key. The directory keeps the lanes of
+ * queues that are long gone, and one read can rule out many of them.
+ */
+async function withoutEmpty(store: Store, prefixes: readonly string[]): Promise<string[]> {
+  const sorted = [...new Set(prefixes)].sort();
+  if (sorted.length <= LANES_PER_READ) return sorted;
+  const groups = Map.groupBy(sorted, (_, index) => Math.floor(index / LANES_PER_READ)).values();
+  const kept = await mapConcurrent([...groups], async (group) => {
+    const range = { start: group[0] as string, end: prefixEnd(group.at(-1) as string) };
+    const { entries, more } = await store.range(range, { limit: LANES_PER_READ, keysOnly: true });
+    const reached = (more && entries.at(-1)?.key) || range.end;
+    return group.filter(
+      (each) => each > reached || entries.some(({ key }) => key.startsWith(each)),
+    );
+  });
+  return kept.flat();
 }
 
 function mayMatch({ states, queues, names, roots }: Selection, lane: Lane): boolean {
@@ -61,33 +93,32 @@ function mayMatch({ states, queues, names, roots }: Selection, lane: Lane): bool
   );
 }
 
-/** Reads one lane or queue from its start, in pages that grow. */
+/** Reads one lane or queue, in pages that grow. */
 export class GrowingPages {
   /** The last key read; `undefined` before the first page, and after the last. */
   lastKey: string | undefined;
   readonly #store: Store;
-  readonly #reader: PageReader;
+  #longReader: PageReader | undefined;
   #range: KeyRange;
   #limit: number;
 
   constructor(store: Store, range: KeyRange, firstLimit: number) {
     this.#store = store;
-    this.#reader = new PageReader(store);
     this.#range = range;
     this.#limit = Math.min(firstLimit, RANGE_LIMIT_MAX);
   }
 
   /** The next entries. */
-  async read(): Promise<readonly Entry[]> {
+  async read(keysOnly = false): Promise<readonly Entry[]> {
     const limit = this.#limit;
-    // A `PageReader` makes many reads for a page, which pays only in a long walk on etcd.
-    const isPlain = limit < RANGE_LIMIT_MAX || this.#store.hasLosslessWatches;
-    const source = isPlain ? this.#store : this.#reader;
-    const { entries, more } = await source.range(this.#range, { limit });
-    this.lastKey = more ? entries.at(-1)?.key : undefined;
+    // etcd counts the keys of a range anyway.
+    const options = { limit, keysOnly, count: !this.#store.hasLosslessWatches };
+    const page = await (this.#longReader ?? this.#store).range(this.#range, options);
+    if ((page.count ?? 0) > SHORT_RANGE_KEYS) this.#longReader = new PageReader(this.#store);
+    this.lastKey = page.more ? page.entries.at(-1)?.key : undefined;
     if (this.lastKey) this.#range = { start: afterKey(this.lastKey), end: this.#range.end };
     this.#limit = Math.min(4 * limit, RANGE_LIMIT_MAX);
-    return entries;
+    return page.entries;
   }
 }
 

@@ -8,11 +8,10 @@
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
-import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, type KeyRange, pagesOf, prefixEnd } from "../../store/range.ts";
+import { type KeyRange, pagesOf, prefixEnd } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
 import { queuedMs, readyRange, SEQUENCE_LENGTH, sequenceFloor } from "../keys/ready-keys.ts";
-import { type OpenIndex, tasksInQueue } from "./lanes.ts";
+import { GrowingPages, type OpenIndex, tasksInQueue } from "./lanes.ts";
 import type { Listing, TimePosition } from "./listing.ts";
 
 /** A run is long if a page ends with this many of its keys. */
@@ -82,22 +81,22 @@ export class NewestPending {
 
   async #surveyQueue(queue: string): Promise<void> {
     const keysOnly = !this.#needsValues;
-    const reader = new PageReader(this.#index.store);
-    let { start, end } = readyRange(queue);
-    for (let limit = FIRST_READ; start < end;) {
-      const { entries, more } = await reader.range({ start, end }, { limit, keysOnly });
-      const last = entries.at(-1)?.key ?? end;
+    const { store } = this.#index;
+    const { start, end } = readyRange(queue);
+    for (let pages = new GrowingPages(store, { start, end }, FIRST_READ); ;) {
+      const entries = await pages.read(keysOnly);
+      const last = pages.lastKey ?? "";
       const run = last.slice(0, -SEQUENCE_LENGTH);
-      const isLong = more && entries.at(-LONG_RUN)?.key.startsWith(run) === true;
+      const isLong = last !== "" && entries.at(-LONG_RUN)?.key.startsWith(run) === true;
       for (const entry of entries) {
         if (isLong && entry.key.startsWith(run)) break;
         if (!keysOnly && tasksInQueue(this.#listing, entry).length === 0) continue;
         this.#loose.push({ entry, ms: queuedMs(entry.key) });
       }
-      if (isLong) this.#runs.push(run);
-      if (!more) return;
-      start = isLong ? prefixEnd(run) : afterKey(last);
-      limit = isLong ? FIRST_READ : Math.min(4 * limit, RANGE_LIMIT_MAX);
+      if (last === "") return;
+      if (!isLong) continue;
+      this.#runs.push(run);
+      pages = new GrowingPages(store, { start: prefixEnd(run), end }, FIRST_READ);
     }
   }
 

@@ -10,6 +10,8 @@ import { unindexedById } from "./unindexed/by-state.ts";
 import { latestFirst } from "./unindexed/latest.ts";
 import { newestFailureFirst } from "./unindexed/newest-failures.ts";
 
+export { dropFromSharedEntries } from "./shared-entries.ts";
+
 /** compat(data): the orders that need the index of tasks, for a store of an older layout. */
 const UNINDEXED = { id: unindexedById, latest: latestFirst, failed: newestFailureFirst };
 

@@ -1,6 +1,7 @@
 /**
  * Lists tasks by their last change of state, the newest first, from the index of tasks. A pending
- * task counts from its position in the queue. Ties are sorted by id, and a cursor is `{ms}/{id}`.
+ * task counts from its position in the queue. Ties are sorted by id, and a cursor is `{ms}/{id},`,
+ * which no list by id accepts.
  *
  * This merges the lanes, each of which is sorted by time. The *horizon* is the time after which all
  * of them have been read. Each round moves it back, and yields the tasks that it has passed.
@@ -45,6 +46,14 @@ interface OpenLane {
 
 /** The tasks that may match, the newest change first. */
 export async function* recentFirst(listing: Listing, index: OpenIndex): Slices {
+  const cursor = listing.cursor === undefined ? undefined : String(listing.cursor).split(",")[0];
+  for await (const slice of merged({ ...listing, cursor }, index)) {
+    const listed = slice.listed.map((task) => ({ ...task, cursor: `${task.cursor},` }));
+    yield { ...slice, listed, cursor: slice.cursor && `${slice.cursor},` };
+  }
+}
+
+async function* merged(listing: Listing, index: OpenIndex): Slices {
   const { cursor, sinceMs, limit } = listing;
   const { store, revision } = index;
   const untilMs = positionIn(cursor)?.ms ?? LANE_MS_MAX;

@@ -1,11 +1,14 @@
 /** No stored task is missing from the index of tasks: in an upgrade, a restore, or a full part. */
 import { expect, test } from "vitest";
+import { encodeJson, fieldsIn } from "../../../src/base/values/json.ts";
 import { type App, defineTask } from "../../../src/index.ts";
+import type { StoreInbox } from "../../../src/store/inbox.ts";
 import { PART_OPS_MAX } from "../../../src/store/limits.ts";
-import { del, type Part, put } from "../../../src/store/part.ts";
+import { del, type Part, put, type Write } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { StoreDeniedError } from "../../../src/store/store-errors.ts";
+import { addMissingEntries, dropStaleEntries } from "../../../src/task/processes/index-repair.ts";
 import { upgradeLayout } from "../../../src/task/processes/layout-upgrade.ts";
 import { hasWholeIndex } from "../../../src/task/records/meta.ts";
 import { testInbox } from "../../../src/testing/test-inbox.ts";
@@ -193,6 +196,76 @@ test("index: a task from a transaction is listed", async () => {
   await mail.delay(false, { id: "now", tx: {} as never });
   await mail.delay(false, { id: "later", in: "1h", tx: {} as never });
   expect(await idsOf(app, { name: "mail" })).toEqual(["later", "now"]);
+});
+
+test("upgrade: a task from a transaction that stays open throughout is listed", async () => {
+  const open: Parameters<StoreInbox["put"]>[] = [];
+  class WithOpenTransaction extends PassingStore {
+    override get inbox() {
+      const put: StoreInbox["put"] = async (...given) => open.push(given);
+      return { ...testInbox(this.below), put };
+    }
+  }
+  await using world = createWorld();
+  await useThirdLayout(world.store);
+  const { mail } = defineShop();
+  const app = await world.app([mail], { decorate: (store) => new WithOpenTransaction(store) });
+  await mail.delay(false, { id: "now", tx: {} as never });
+  await mail.delay(false, { id: "later", in: "1h", tx: {} as never });
+  await upgrade(world);
+  for (const given of open) await testInbox(world.store).put(...given);
+  expect(await idsOf(app, { name: "mail" })).toEqual(["later", "now"]);
+});
+
+test("upgrade: deletes the entries that an older release has left behind", async () => {
+  await using world = createWorld();
+  await useThirdLayout(world.store);
+  const left = put("by/scheduled/default/mail/8000000000000/gone", new Uint8Array());
+  await world.store.commit([{ guards: [], writes: [left] }]);
+  await upgrade(world);
+  expect(await keysOf(world, "by/")).toEqual([]);
+});
+
+test("repair: corrects the index after a process without it has changed tasks", async () => {
+  class OlderRelease extends PassingStore {
+    override commit(parts: readonly Part[]) {
+      const isKnown = ({ key }: Write) => !/^(by|lane)\//.test(key);
+      const withoutListed = (write: Write): Write =>
+        write.op === "put" && write.key.startsWith("expire/")
+          ? { ...write, value: encodeJson({ ...fieldsIn(write.value), listed: undefined }) }
+          : write;
+      const older = parts.map((part) => {
+        const writes = part.writes.filter(isKnown).map(withoutListed);
+        return { ...part, writes: writes.length > 0 ? writes : [del("lane/none")] };
+      });
+      return super.commit(older);
+    }
+  }
+  await using world = createWorld();
+  const { mail } = defineShop();
+  const app = await world.app([mail]);
+  const older = await world.app([], { decorate: (store) => new OlderRelease(store) });
+  await app.createWorker({ queues: ["default"] }).start();
+  await mail.delayMany([false, true]);
+  for (const id of ["cancelled", "moved", "removed"]) await mail.delay(false, { id, in: "1h" });
+  await world.clock.advance("1s");
+  await older.tasks.cancel("cancelled");
+  await older.tasks.edit("moved", { queue: "other", in: 0 });
+  await older.tasks.remove("removed");
+  const repair = async (dryRun: boolean) => [
+    await addMissingEntries(world.store, dryRun),
+    await dropStaleEntries(world.store, dryRun),
+  ];
+  expect([await repair(true), await repair(false), await repair(true)]).toEqual([
+    [2, 3],
+    [2, 3],
+    [0, 0],
+  ]);
+  expect(await idsOf(app, { name: "mail" })).toEqual(await idsOf(app, {}));
+  expect(await app.queues.get("default")).toMatchObject({ scheduled: 0 });
+  await app.tasks.remove("moved");
+  await world.clock.advance("15m");
+  expect(await keysOf(world, "by/")).toEqual([]);
 });
 
 test.each([3, 4])("index: its entries do not make a part too large (layout %i)", async (layout) => {

@@ -29,6 +29,21 @@ test("store repair: changes a stranded task, but not in a dry run", async () => 
   expect(jsonLines(stdout)).toEqual([{ id: "t", state: "failed", changed: true }]);
 });
 
+test("store repair: corrects the index of lists", async () => {
+  await using sandbox = await makeSandbox();
+  await sandbox.within((app) => app.tasks.enqueue("job", 1, { id: "t" }));
+  const stale = put("by/scheduled/default/job/8000000000000/gone", Buffer.from(""));
+  await write(sandbox, del("lane/pending/default/job"), stale);
+  const repair = async (...flags: string[]) =>
+    (await sandbox.etask("store", "repair", ...flags)).stdout;
+  expect(await repair("--dry-run")).toContain("would be added: 1, and deleted: 1.");
+  expect(jsonLines(await repair("--json"))).toEqual([
+    { index: { missing: 1, stale: 1 }, changed: true },
+  ]);
+  expect(await repair()).toBe("No task is stranded.");
+  expect((await sandbox.etask("tasks", "list", "--name", "job")).stdout).toContain("job");
+});
+
 test("store repair: rescues a running task that no worker lists", async () => {
   await using sandbox = await makeSandbox();
   await sandbox.within((app) => app.tasks.enqueue("job", 1, { id: "t" }));

@@ -14,10 +14,12 @@ import { createWorld, type World } from "../../support/world.ts";
 class NotingStore extends PassingStore {
   tasks = new Set<string>();
   entries = 0;
+  reads = 0;
   afterRead = async (_range: KeyRange): Promise<unknown> => undefined;
 
   override async range(range: KeyRange, options?: RangeOptions) {
     const page = await super.range(range, options);
+    this.reads += 1;
     this.entries += page.entries.length;
     for (const { key } of options?.keysOnly ? [] : page.entries) {
       const id = parseTaskKey(key)?.id;
@@ -30,6 +32,7 @@ class NotingStore extends PassingStore {
   reset(): void {
     this.tasks.clear();
     this.entries = 0;
+    this.reads = 0;
   }
 }
 
@@ -231,9 +234,66 @@ test("index: retention leaves no entry, and a task that is not kept gets none", 
   await mail.delay(false, { retention: 0 });
   await world.clock.advance("1s");
   expect(await keysOf(world, "lane/succeeded")).toEqual([]);
+  await mail.delay(true, { retention: 0 });
+  await world.clock.advance("1s");
+  expect(await keysOf(world, "by/")).toEqual([]);
   await Promise.all([mail, sms, order].map((task) => task.delayMany([true, false, false])));
   await world.clock.advance("1s");
   expect((await app.tasks.list({ latest: true })).items).toHaveLength(12);
   await world.clock.advance("25h");
   expect([...(await keysOf(world, "task/")), ...(await keysOf(world, "by/"))]).toEqual(["task/~"]);
+});
+
+test("list: a cancelled task with a retention of 0 is listed until it is removed", async () => {
+  await using world = createWorld();
+  const { crawl, app } = await openShop(world);
+  const handle = await crawl.delay(false, { retention: 0 });
+  await handle.cancel();
+  expect(idsOf((await app.tasks.list({ name: "crawl" })).items)).toEqual([handle.id]);
+});
+
+test("list: does not look for the successes that removeMany has removed", async () => {
+  await using world = createWorld();
+  const { mail, sms, app, store } = await openShop(world);
+  const calls = Array.from({ length: 330 }, (_, n) => (n % 11 === 0 ? sms : mail).delay(false));
+  await Promise.all(calls);
+  await world.clock.advance("1s");
+  expect(await app.tasks.removeMany({ name: "mail" })).toMatchObject({ done: 300 });
+  store.reset();
+  const { items } = await app.tasks.list({ latest: true });
+  expect(items.map(({ name }) => name)).toEqual(Array(30).fill("sms"));
+  expect(store.reads).toBeLessThan(50);
+});
+
+test("list: queues that were emptied cost few reads", async () => {
+  await using world = createWorld();
+  const { crawl, app, store } = await openShop(world);
+  const inQueues = (_: boolean, n: number) => ({ id: `t${n}`, queue: `q${n}` });
+  await crawl.delayMany(Array(400).fill(false), inQueues);
+  await app.tasks.cancelMany({ prefix: "t" });
+  await app.tasks.removeMany({ prefix: "t" });
+  await crawl.delay(false, { id: "waits", queue: "q200" });
+  await (await crawl.delay(false, { id: "ended", queue: "q399" })).cancel();
+  store.reset();
+  expect(idsOf((await app.tasks.list({ latest: true })).items)).toEqual(["waits", "ended"]);
+  expect(store.reads).toBeLessThan(40);
+});
+
+test("list: paging through many matches costs little more than a scan", async () => {
+  await using world = createWorld();
+  const { crawl, app, store } = await openShop(world);
+  await crawl.delayMany(Array(4_000).fill(false));
+  store.reset();
+  expect(await listAll(app, { name: "crawl", limit: 100 })).toHaveLength(4_000);
+  expect(store.entries).toBeLessThan(20_000);
+});
+
+test("list: refuses the cursor of a list in another order", async () => {
+  await using world = createWorld();
+  const { crawl, app } = await openShop(world);
+  await crawl.delayMany([false, false]);
+  for (const latest of [false, true]) {
+    const { cursor = "" } = await app.tasks.list({ latest, limit: 1 });
+    await expect(app.tasks.list({ latest: !latest, cursor })).rejects.toThrow("the same list");
+  }
 });

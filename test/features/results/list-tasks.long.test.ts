@@ -205,7 +205,7 @@ test("list: options that cannot be meant are named", async () => {
     [{ since: "1m", until: "1h" }, /^since must not be later than until/],
     [{ latest: "yes" as unknown as boolean }, /^latest must be true or false/],
     [{ latest: true, cursor: "order-7" }, /^cursor must come from a previous page/],
-    [{ cursor: "1893456000000/" }, /^id must/],
+    [{ cursor: "1893456000000/" }, /^cursor must/],
   ] as const;
   for (const [options, message] of refused) {
     await expect(app.tasks.list(options)).rejects.toThrow(message);

@@ -76,7 +76,7 @@ export async function* latestFirst(request: Listing): Slices {
   const newest = { ms: Math.min(untilMs + AHEAD_MS_MAX, INSTANT_MS_MAX), id: "" };
   const afterTime = positionIn(timeCursor) ?? newest;
   // Both halves of the cursor have the same format.
-  const parsed = positionIn(revisionCursor);
+  const parsed = positionIn(revisionCursor || undefined);
   const afterRevision = parsed && { revision: parsed.ms, id: parsed.id };
   const listing = { ...request, range, now, afterTime, afterRevision };
   const survey = (await surveyByState(listing)) ?? (await surveyKeys(listing));
