@@ -28,6 +28,9 @@ export async function fill({ connection, size, checkout }: Filling): Promise<Ope
   await worker.start();
   const { rare, rareInMixed, newest, since, failures } = await fillShop(size, add);
   await worker.stop();
+  // A Beat does this within minutes. Until then, etcd visits the deleted keys of a range too.
+  const { revision } = await app.tasks.list({ limit: 1 });
+  await app.store.upkeep?.compact(revision);
 
   const list = (expected: readonly string[], filter: Filter): Operation => ({
     expect: () => expected,

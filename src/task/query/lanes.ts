@@ -10,7 +10,7 @@ import { PastStore } from "../../store/past-store.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
-import { LANES_RANGE, type Lane, parseByKey, parseLaneKey } from "../keys/lane-keys.ts";
+import { LANES_RANGE, type Lane, MIXED, parseByKey, parseLaneKey } from "../keys/lane-keys.ts";
 import { queuedMs, readyRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import { readOr } from "../read/task-reader.ts";
@@ -127,6 +127,7 @@ export function tasksInLane({ prefix, names, sinceMs }: Selection, entry: Entry)
   const key = parseByKey(entry.key);
   const isWanted = ({ id, ms }: TimePosition) => ms >= sinceMs && id.startsWith(prefix);
   if (!key?.id.startsWith("#")) return key && isWanted(key) ? [key] : [];
+  if (entry.key.includes(`/${MIXED}/`) && lacksNames(entry, names)) return [];
   const ends = readOr(entry, decodeSharedEnds);
   return (ends?.ids ?? []).flatMap((id, index) => {
     const name = ends?.names?.[index];
@@ -139,6 +140,7 @@ export function tasksInLane({ prefix, names, sinceMs }: Selection, entry: Entry)
 /** The task of an entry under `ready/`, if it may match. */
 export function tasksInQueue(selection: Selection, entry: Entry): TimePosition[] {
   const { prefix, names, roots, sinceMs } = selection;
+  if (lacksNames(entry, names)) return [];
   const ready = readOr(entry, decodeReady);
   if (!ready?.id.startsWith(prefix) || (roots && ready.parent)) return [];
   if (names && !names.includes(ready.name)) return [];
@@ -146,4 +148,11 @@ export function tasksInQueue(selection: Selection, entry: Entry): TimePosition[]
   const changedMs = ready.attempt === undefined ? ready.spec?.createdAt : ready.since;
   if (changedMs !== undefined && changedMs < sinceMs) return [];
   return [{ id: ready.id, ms: queuedMs(entry.key) }];
+}
+
+/** Rules out most entries of other task types, at a fraction of the cost of decoding them. */
+function lacksNames({ value }: Entry, names: Selection["names"]): boolean {
+  if (!names) return false;
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+  return !names.some((name) => bytes.includes(`"${name}"`));
 }
