@@ -92,7 +92,8 @@ export function laneRange(
   sinceMs: number,
   untilMs: number = LANE_MS_MAX,
 ): KeyRange {
-  return { start: prefix + inverted(untilMs), end: prefixRange(prefix + inverted(sinceMs)).end };
+  const start = untilMs >= LANE_MS_MAX ? prefix : prefix + inverted(untilMs);
+  return { start, end: prefixRange(prefix + inverted(sinceMs)).end };
 }
 
 /** All entries of a state, or those of one queue. */

@@ -3,7 +3,7 @@
  * it is counted (`broker/moves/expiry.ts`).
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
-import { countIn, prefixRange } from "../../store/range.ts";
+import { countIn } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { specAndStateRange } from "../keys/keyspace.ts";
 import { byLane, LANE_MS_MAX, laneOf, laneRange, parseByKey } from "../keys/lane-keys.ts";
@@ -51,8 +51,7 @@ export function endedSet(
 /** A lane as a range that is sorted by the inverted time in its keys. */
 function invertedRange(prefix: string, untilMs: number): TimedRange {
   return {
-    // A reader that starts at a time far from all keys needs many steps to reach them.
-    ...(untilMs < LANE_MS_MAX ? laneRange(prefix, 0, untilMs) : prefixRange(prefix)),
+    ...laneRange(prefix, 0, untilMs),
     lastMs: LANE_MS_MAX,
     floorAt: (inverted) => laneRange(prefix, 0, LANE_MS_MAX - inverted).start,
     timeOf: (key) => LANE_MS_MAX - (parseByKey(key)?.ms ?? 0),

@@ -98,12 +98,15 @@ export class GrowingPages {
   /** The last key read; `undefined` before the first page, and after the last. */
   lastKey: string | undefined;
   readonly #store: Store;
-  #longReader: PageReader | undefined;
+  /** Only on etcd. For a first page, it remembers how far the previous list had to read. */
+  readonly #reader: PageReader | undefined;
+  #usesReader = true;
   #range: KeyRange;
   #limit: number;
 
   constructor(store: Store, range: KeyRange, firstLimit: number) {
     this.#store = store;
+    this.#reader = store.hasLosslessWatches ? undefined : new PageReader(store);
     this.#range = range;
     this.#limit = Math.min(firstLimit, RANGE_LIMIT_MAX);
   }
@@ -111,10 +114,12 @@ export class GrowingPages {
   /** The next entries. */
   async read(keysOnly = false): Promise<readonly Entry[]> {
     const limit = this.#limit;
+    const source = (this.#usesReader && this.#reader) || this.#store;
     // etcd counts the keys of a range anyway.
-    const options = { limit, keysOnly, count: !this.#store.hasLosslessWatches };
-    const page = await (this.#longReader ?? this.#store).range(this.#range, options);
-    if ((page.count ?? 0) > SHORT_RANGE_KEYS) this.#longReader = new PageReader(this.#store);
+    const count = this.#reader !== undefined;
+    const page = await source.range(this.#range, { limit, keysOnly, count });
+    const isFirst = this.lastKey === undefined;
+    if (isFirst || source === this.#store) this.#usesReader = (page.count ?? 0) > SHORT_RANGE_KEYS;
     this.lastKey = page.more ? page.entries.at(-1)?.key : undefined;
     if (this.lastKey) this.#range = { start: afterKey(this.lastKey), end: this.#range.end };
     this.#limit = Math.min(4 * limit, RANGE_LIMIT_MAX);
