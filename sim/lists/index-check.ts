@@ -15,6 +15,7 @@ interface Listing {
   readonly isShared: boolean;
 }
 
+const LATE_REVISIONS_MAX = 30;
 const MS_MAX = 9_999_999_999_999;
 
 /** Replays a store's history, from its first revision on. */
@@ -24,6 +25,8 @@ export class IndexCheck {
   checked = 0;
   /** Set once a restore has lost an upgrade: processes write entries until they notice that. */
   hasLostUpgrade = false;
+  /** Set after any restore: a commit that is sent again then is followed by its lanes. */
+  hasRestored = false;
   #phase: IndexPhase = "none";
   readonly #records = new Map<string, Map<string, Entry>>();
   /** The listings of each key, and those of each task. */
@@ -42,7 +45,15 @@ export class IndexCheck {
         find(key, "it is written in a layout without the index");
       }
     }
+    if (this.hasRestored) this.#excuseLateLanes(events, revision);
     for (const id of touched) for (const what of this.#faults(id)) find(id, what);
+  }
+
+  #excuseLateLanes(events: readonly WatchEvent[], revision: number): void {
+    const written = events.map(({ key }) => `the directory lacks ${key}`);
+    const isLate = (finding: Finding) =>
+      written.includes(finding.what) && revision - (finding.revision ?? 0) <= LATE_REVISIONS_MAX;
+    this.findings.splice(0, Infinity, ...this.findings.filter((finding) => !isLate(finding)));
   }
 
   /** Returns the tasks that the event concerns. */

@@ -59,6 +59,7 @@ export class ListInspector {
     const metas = events.flatMap((event) =>
       event.key === "meta" && event.type === "put" ? event.entry : [],
     );
+    this.#index.hasRestored = true;
     if (metas.some((meta) => phaseOf(meta) === "filling")) this.#index.hasLostUpgrade = true;
   }
 

@@ -27,7 +27,11 @@ test.each(scenarioStores)("erase: needs no key for encrypted tasks, on $name", a
   expect([one.complete, other.complete, one.removed + other.removed]).toEqual([true, true, 500]);
   expect(one.historyUntil?.getTime()).toBeGreaterThan(start + 300_000);
   expect(await keysWith(keyless.store, INDEXES)).toEqual([]);
-  expect(await keysWith(keyless.store, /tenant:|ingest/)).toEqual([]);
+  // The directory of the index keeps the names of task types.
+  expect(await keysWith(keyless.store, /tenant:|ingest/)).toEqual([
+    "lane/cancelled/default/ingest",
+    "lane/pending/default/ingest",
+  ]);
 });
 
 test.each(scenarioStores.slice(1))(

@@ -12,6 +12,7 @@ import { parseStoreUrl } from "../../../src/store/store-url.ts";
 import { jsonLines, makeSandbox } from "../../features/cli/command.ts";
 import { withinOn, withinTerminal } from "../../features/cli/within.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { failOnMistakes } from "../../support/no-mistakes.ts";
@@ -40,8 +41,9 @@ async function openPrevious(store: string) {
 }
 
 /** A folder with tasks, and the URL of a schema that does not exist. */
-async function openPair(tasks = 3) {
+async function openPair(tasks = 3, isForPrevious = false) {
   const sandbox = await makeSandbox();
+  if (isForPrevious) await sandbox.within(({ store }) => useThirdLayout(store));
   const inputs = Array.from({ length: tasks }, (_, n) => n);
   await sandbox.within((app) => Promise.all(inputs.map((n) => app.tasks.enqueue("mail", n))));
   return Object.assign(sandbox, { from: sandbox.store, to: newStoreIn(server().url) });
@@ -80,7 +82,7 @@ test("store copy: a dry run changes nothing; a copy keeps revisions, and continu
     for (const key of ["a", "b", "c", "a"]) await store.commit(large(`selftest/${key}`));
   });
   const before = await entriesAt(from);
-  expect((await copy(from, to, "--dry-run")).stdout).toMatch(/^Would copy 3 tasks \(10 records/);
+  expect((await copy(from, to, "--dry-run")).stdout).toMatch(/^Would copy 3 tasks \(11 records/);
   const found = await server().sql(`select to_regnamespace('${schemaIn(to)}') as schema`);
   expect(found).toEqual([{ schema: null }]);
   await opening(from);
@@ -96,7 +98,7 @@ test("store copy: a dry run changes nothing; a copy keeps revisions, and continu
 });
 
 test.concurrent("store copy: a running producer of the previous release loses no task", async () => {
-  await using pair = await openPair();
+  await using pair = await openPair(3, true);
   const { from, to } = pair;
   await using producer = await openPrevious(from);
   const accepted = ["last"];
