@@ -1,4 +1,5 @@
 import { deepStrictEqual } from "node:assert";
+import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { ROOT } from "../../scripts/setup.mjs";
 import type { Contender } from "../peers/contender.ts";
@@ -12,6 +13,7 @@ import type { Commands, Cost, Replies, Row } from "./protocol.ts";
 const PROGRAM = fileURLToPath(new URL("./program.ts", import.meta.url));
 const FILL_MS_MAX = 1_800_000;
 const CALL_MS_MAX = 600_000;
+const QUIET_CPU_SECONDS = 0.025;
 const WARM_UP_CALLS = 3;
 /** No further call of a row begins after so long. */
 const ROW_MS_MAX = 4_000;
@@ -57,6 +59,7 @@ export async function measure(contender: Contender, plan: Plan): Promise<Costs> 
       const filling = { connection, size, ...(name.startsWith("etask-") && { checkout }) };
       const rows = await program.ask("fill", filling, FILL_MS_MAX);
       await servers.maintain?.();
+      await untilQuiet(pids);
       for (const row of rows) costs.set(row, await mediansOf(() => call(program, pids, row), plan));
     } catch (error) {
       throw signal.aborted ? signal.reason : error;
@@ -66,6 +69,15 @@ export async function measure(contender: Contender, plan: Plan): Promise<Costs> 
     }
   }
   return costs;
+}
+
+/** Waits up to 30 s for a server's background work, such as etcd's compaction. */
+async function untilQuiet(servers: readonly number[]): Promise<void> {
+  for (let tries = 0; tries < 60; tries += 1) {
+    const before = cpuSecondsOf(servers);
+    await setTimeout(500);
+    if (cpuSecondsOf(servers) - before < QUIET_CPU_SECONDS) return;
+  }
 }
 
 async function mediansOf(callOnce: () => Promise<Cost>, { calls }: Plan): Promise<Cost> {
