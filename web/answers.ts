@@ -4,10 +4,10 @@
  * All of them come over one connection, because browsers limit the connections to a server for all
  * tabs together. A hidden tab disconnects, and gets the current answers when it is visible again.
  */
-import { effect, signal } from "@preact/signals";
+import { computed, effect, type ReadonlySignal, type Signal, signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
 import { type DashboardAnswers, DashboardError } from "../src/client/index.ts";
-import { client, lost, past, readSession } from "./state.ts";
+import { client, lost, past, readAfter, readSession } from "./state.ts";
 
 /** Whether the tab is hidden, and so is to hold no connection. */
 export const hidden = signal(document.hidden);
@@ -22,19 +22,29 @@ interface Look {
   readonly name: Name;
   readonly query: object;
   readonly heard: (answer: unknown, refused: DashboardError | undefined) => void;
+  /** When the server has last read its answer; until then, when it was asked for. */
+  readonly readAt: Signal<number>;
 }
 
 /** All current requests of the page; each change opens a new connection. */
 const looks = signal<readonly Look[]>([]);
 
+/** When the oldest answer on the page was read. */
+export const oldestReadAt: ReadonlySignal<number> = computed(() =>
+  Math.min(...looks.value.map(({ readAt }) => readAt.value)),
+);
+
 effect(() => {
-  const [shown, from] = [looks.value, client.value];
+  const [shown, from, after] = [looks.value, client.value, readAfter.value];
   if (hidden.value || shown.length === 0) return undefined;
   const stop = new AbortController();
   const follow = async () => {
     const asked = shown.map(({ name, query }) => [name, query] as const);
-    for await (const each of from.followAll(asked, { signal: stop.signal, onLost: missed })) {
-      const { look, answer, refused } = each;
+    const onRead = (index: number, at: number) => {
+      if (shown[index]) shown[index].readAt.value = at;
+    };
+    const options = { signal: stop.signal, readAfter: after, onLost: missed, onRead };
+    for await (const { look, answer, refused } of from.followAll(asked, options)) {
       if (stop.signal.aborted) return;
       // Status 500 is a fault in this one answer, and its message says where to look.
       if (refused && refused.status > 500) missed(refused);
@@ -116,7 +126,7 @@ const NOTHING = { answer: undefined, error: undefined };
 export function useView(name: Name, query: object | undefined, heard: Look["heard"]): void {
   useEffect(() => {
     if (!query) return undefined;
-    const look = { name, query, heard };
+    const look = { name, query, heard, readAt: signal(Date.now()) };
     looks.value = [...looks.peek(), look];
     return () => {
       looks.value = looks.peek().filter((each) => each !== look);

@@ -1,8 +1,7 @@
 /** State shared by all pages: the current page, the user, the displayed moment, the connection. */
 import { computed, effect, type ReadonlySignal, signal, untracked } from "@preact/signals";
 import {
-  createClient,
-  type DashboardClient,
+  DashboardClient,
   DashboardError,
   type DashboardSession,
   type Right,
@@ -78,9 +77,23 @@ addEventListener("storage", ({ key, newValue }) => {
   if (key === TOKEN) token.value = newValue ?? undefined;
 });
 
+/** When the page was loaded or has last changed something. It asks for no older answer. */
+export const readAfter = signal(Date.now());
+
+class PageClient extends DashboardClient {
+  override async call<Result>(operation: string, input: object = {}): Promise<Result> {
+    try {
+      return await super.call(operation, input);
+    } finally {
+      // A call that fails may have had an effect too.
+      if (!Object(input).dryRun) readAfter.value = Date.now();
+    }
+  }
+}
+
 /** The client of the server. */
-export const client: ReadonlySignal<DashboardClient> = computed(() =>
-  createClient({ url, token: token.value }),
+export const client: ReadonlySignal<DashboardClient> = computed(
+  () => new PageClient({ url, token: token.value }),
 );
 
 /** Tries another token. It is not stored yet, so that a wrong one never replaces the right one. */

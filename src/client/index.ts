@@ -153,7 +153,16 @@ export interface Followed {
   readonly refused?: DashboardError;
 }
 
+/** Options of `followAll`. */
+export interface FollowAllOptions extends FollowOptions {
+  /** No answer is older than this time, in ms as of `Date.now()`. Default: the time of the call. */
+  readonly readAfter?: number;
+  /** Called with the time at which an answer was last read, whether it has changed or not. */
+  readonly onRead?: (look: number, at: number) => void;
+}
+
 type Refusal = Refused & { readonly status: number };
+type FollowEvent = Followed & { readonly refused?: Refusal; readonly ageMs?: number };
 
 /** A client of a dashboard. Use {@link createClient}. */
 export class DashboardClient {
@@ -198,10 +207,10 @@ export class DashboardClient {
    */
   async *followAll(
     looks: readonly (readonly [name: keyof DashboardAnswers, query?: object])[],
-    options: FollowOptions = {},
+    options: FollowAllOptions = {},
   ): AsyncGenerator<Followed, void> {
-    checkClientOptions("follow", options, ["signal", "onLost"]);
-    const { signal } = options;
+    checkClientOptions("follow", options, ["signal", "onLost", "readAfter", "onRead"]);
+    const { signal, readAfter = Date.now(), onRead } = options;
     const headers = { accept: "text/event-stream" };
     // Servers end streams routinely. A reconnect must not repeat answers or log lines.
     const queries = looks.map(([, query]) => query);
@@ -209,7 +218,9 @@ export class DashboardClient {
     const known = new Map<number, string>();
     const connect: Connect = (signal, isPoll) => {
       const look = looks.map(([name], index) => `${name}?${queryText(queries[index])}`);
-      return this.#send("follow", { look, poll: isPoll ? 1 : undefined }, { headers, signal });
+      const maxAgeMs = Math.max(0, Math.floor(Date.now() - readAfter));
+      const query = { look, maxAgeMs, ages: onRead && 1, poll: isPoll ? 1 : undefined };
+      return this.#send("follow", query, { headers, signal });
     };
     const onLost = (why: Error) => {
       known.clear();
@@ -217,8 +228,12 @@ export class DashboardClient {
     };
     const following = { ...(signal && { signal }), onLost };
     for await (const data of followEvents(connect, isFinal, following)) {
-      const { refused, ...event } = JSON.parse(data) as Followed & { refused?: Refusal };
+      const { refused, ageMs, ...event } = JSON.parse(data) as FollowEvent;
       const { look, answer } = event;
+      if (ageMs !== undefined) {
+        onRead?.(look, Date.now() - ageMs);
+        continue;
+      }
       // `revision` and `now` differ in otherwise equal answers, so they are left out here.
       const content = JSON.stringify([refused, { ...Object(answer), revision: 0, now: 0 }]);
       if (known.get(look) === content) continue;

@@ -12,6 +12,7 @@ import { fieldsOf, onlyReads } from "../app/operations/operation.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { systemClock as clock } from "../base/time/clock.ts";
+import { requireInteger } from "../base/values/options.ts";
 import { VERSION } from "../base/version.ts";
 import { type Acted, type DashboardSession, RIGHTS } from "../client/contract.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
@@ -107,10 +108,14 @@ export class Responder {
         `look must be given 1 to ${FOLLOWED_VIEWS_MAX} times, such as look=overview; got ${views.length}.`,
       );
     }
+    const maxAgeMs = Number(params.get("maxAgeMs") ?? Number.MAX_SAFE_INTEGER);
+    const readAfter =
+      clock.monotonic() - requireInteger("maxAgeMs", maxAgeMs, 0, Number.MAX_SAFE_INTEGER);
     const read = (name: string, query: URLSearchParams, signal: AbortSignal) =>
-      this.#views.follow(viewRequestOf(name, query, visitor), signal);
+      this.#views.follow(viewRequestOf(name, query, visitor), signal, readAfter);
     const ms = params.has("poll") ? 0 : streamLifetimeMs(isCutOnClose);
-    const source: LiveSource = (signal) => followViews(views, read, { clock, signal, ms });
+    const options = { clock, ms, sendsAges: params.has("ages") };
+    const source: LiveSource = (signal) => followViews(views, read, { ...options, signal });
     return this.#connections.serve(async () => source, isCutOnClose);
   }
 
@@ -159,7 +164,6 @@ export class Responder {
     const act = parseAct(await readBody(request, ["dryRun", "revision"], payloadBytesMax));
     const acted = await performAct(this.#requester(visitor), act);
     if ("dryRun" in act && act.dryRun === true) return acted;
-    this.#views.clear();
     const { done: count, ids } = acted;
     publish("etask:dashboard:acted", { user: visitor.user, action: act.action, count, ids });
     return acted;

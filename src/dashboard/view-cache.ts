@@ -1,11 +1,9 @@
 /**
- * Caches the responses of the dashboard's views (its read-only routes), and shares them between
- * users, so that ten people on one page cost as much as one. Concurrent requests share one
- * computation, which is aborted once nobody waits for it.
+ * Reads the dashboard's views (its read-only routes), and shares the answers between users, so that
+ * ten people on one page cost as much as one. A read is aborted once nobody waits for it.
  *
- * Browsers that receive live updates poll this cache. For them a response is reused for so long
- * that all recomputing together takes at most 1/50 of the time. If 4 responses are cached, one that
- * took 20 ms is reused for 50 × 4 × 20 ms = 4 s.
+ * Browsers that receive live updates poll this cache. For them a view is read again every second.
+ * Only its own cost makes that rarer: one that takes 1 s is read again 8 s later.
  */
 import type { App } from "../app/app.ts";
 import { onAbort } from "../base/async/aborted.ts";
@@ -18,11 +16,11 @@ import { type View, viewDepsAt } from "./views/view.ts";
 const ENTRIES_MAX = 100;
 const CACHE_BYTES_MAX = 32 * 1_048_576;
 
-const COST_FACTOR = 50;
-/** Views that show progress are counted separately, and may take 1/4 of the time. */
-const PROGRESS_COST_FACTOR = 4;
 const INTERVAL_MS_DEFAULT = 1_000;
-const INTERVAL_MS_MAX = 30_000;
+/** A read may take this long for free. Each further millisecond costs `PAUSE_FACTOR` of pause. */
+const CHEAP_MS = 200;
+const PAUSE_FACTOR = 10;
+const PAUSE_MS_MAX = 30_000;
 
 /** Who asks for which view. */
 export interface ViewRequest {
@@ -38,21 +36,23 @@ export interface ViewAnswer {
   readonly text: string;
   /** Query parameters with which the next read returns only what is new, as for a log. */
   readonly after: object | undefined;
+  /** The monotonic time at which the read began. */
+  readonly readAt: number;
 }
 
+/** One read of a view. Its times are monotonic, and infinite until they are known. */
 interface Entry {
-  readonly answer: Promise<ViewAnswer>;
-  readonly showsProgress: boolean;
+  readonly result: PromiseWithResolvers<ViewAnswer>;
   /** The number of requests that wait for the answer. When none is left, `stop` aborts. */
   waiting: number;
   readonly stop: AbortController;
-  /** The monotonic time of its completion; 0 until then. */
-  madeAt: number;
-  tookMs: number;
+  startedAt: number;
+  /** When followers need a new read. */
+  expiresAt: number;
   bytes: number;
 }
 
-const isComputing = ({ madeAt }: Entry) => madeAt === 0;
+const NOT_YET = Number.POSITIVE_INFINITY;
 
 /** The cache of one dashboard. */
 export class ViewCache {
@@ -67,23 +67,30 @@ export class ViewCache {
     this.#redact = redact;
   }
 
-  /** Reads a view for a single request. Abort `signal` when the caller no longer waits. */
+  /** Reads a view afresh. Abort `signal` when the caller no longer waits. */
   read(request: ViewRequest, signal?: AbortSignal): Promise<ViewAnswer> {
-    const entry = this.#cachedOrNew(request, () => request.view.maxAgeMs ?? 0);
-    return waitFor(entry, signal);
+    return this.follow(request, signal, this.#clock.monotonic());
   }
 
-  /** Reads a view for a browser that receives live updates. */
-  follow(request: ViewRequest, signal?: AbortSignal): Promise<ViewAnswer> {
-    const { updateIntervalMs = INTERVAL_MS_DEFAULT, maxAgeMs = 0 } = request.view;
-    const entry = this.#cachedOrNew(request, ({ tookMs, showsProgress }) => {
-      // The past does not change any more.
-      if (request.query.has("at")) return INTERVAL_MS_MAX;
-      const peers = [...this.#cache.values()].filter((one) => one.showsProgress === showsProgress);
-      const factor = showsProgress ? PROGRESS_COST_FACTOR : COST_FACTOR;
-      const affordableIntervalMs = factor * peers.length * tookMs;
-      return Math.min(Math.max(updateIntervalMs, maxAgeMs, affordableIntervalMs), INTERVAL_MS_MAX);
-    });
+  /** Returns a recent answer whose read began after the monotonic time `readAfter`. */
+  follow(
+    request: ViewRequest,
+    signal?: AbortSignal,
+    readAfter: number = Number.NEGATIVE_INFINITY,
+  ): Promise<ViewAnswer> {
+    const { name, query, visitor } = request;
+    const payloads = visitor.rights.has("payloads");
+    // Without a `redact`, all users with the same rights see the same.
+    const key = JSON.stringify([name, payloads, this.#redact && { of: visitor.user }, `${query}`]);
+    const cached = this.#cache.get(key);
+    const isCurrent =
+      cached && !cached.stop.signal.aborted && this.#clock.monotonic() < cached.expiresAt;
+    if (isCurrent && cached.startedAt > readAfter) return waitFor(cached, signal);
+    const entry = newEntry();
+    // Delete first, so that the map stays ordered by age.
+    this.#cache.delete(key);
+    this.#cache.set(key, entry);
+    void this.#fill(entry, request, isCurrent ? cached : undefined);
     return waitFor(entry, signal);
   }
 
@@ -92,74 +99,70 @@ export class ViewCache {
     return redactionFor(visitor, this.#redact);
   }
 
-  /** Drops all answers after an action, so that its user sees the effect. */
-  clear(): void {
-    for (const [key, entry] of this.#cache) if (!isComputing(entry)) this.#cache.delete(key);
-  }
-
-  #cachedOrNew(request: ViewRequest, maxAgeMsOf: (cached: Entry) => number): Entry {
-    const { name, query, visitor } = request;
-    const payloads = visitor.rights.has("payloads");
-    // Without a `redact`, all users with the same rights see the same.
-    const key = JSON.stringify([name, payloads, this.#redact && { of: visitor.user }, `${query}`]);
-    const askedAt = this.#clock.monotonic();
-    const cached = this.#cache.get(key);
-    const isUsable =
-      cached &&
-      !cached.stop.signal.aborted &&
-      (isComputing(cached) || askedAt - cached.madeAt < maxAgeMsOf(cached));
-    if (isUsable) return cached;
-    const stop = new AbortController();
-    const computing = this.#compute(request, stop.signal);
-    const answer = whileAvailable(this.#app.checkedStore, this.#clock, computing);
-    const showsProgress = request.view.showsProgress?.(query) ?? false;
-    const entry = { answer, showsProgress, waiting: 0, stop, madeAt: 0, tookMs: 0, bytes: 0 };
-    // Delete first, so that the map stays ordered by age.
-    this.#cache.delete(key);
-    this.#cache.set(key, entry);
-    answer.then(
-      ({ text }) => {
-        entry.madeAt = this.#clock.monotonic();
-        entry.tookMs = entry.madeAt - askedAt;
-        entry.bytes = text.length;
-        this.#trim();
-      },
-      () => {
-        if (this.#cache.get(key) === entry) this.#cache.delete(key);
-      },
-    );
-    return entry;
+  /** Waits for the `previous` read, so that however many ask, a view is read once at a time. */
+  async #fill(entry: Entry, request: ViewRequest, previous: Entry | undefined): Promise<void> {
+    await previous?.result.promise.catch(() => {});
+    const clock = this.#clock;
+    entry.startedAt = clock.monotonic();
+    try {
+      const computing = this.#compute(request, entry.stop.signal);
+      const answer = await whileAvailable(this.#app.checkedStore, clock, computing);
+      entry.expiresAt = expiryOf(request, entry.startedAt, clock.monotonic());
+      entry.bytes = answer.text.length;
+      entry.result.resolve(answer);
+    } catch (error) {
+      entry.expiresAt = clock.monotonic() + INTERVAL_MS_DEFAULT;
+      entry.result.reject(error);
+    }
+    this.#trim();
   }
 
   async #compute({ view, query, visitor }: ViewRequest, signal: AbortSignal): Promise<ViewAnswer> {
     const payloads = visitor.rights.has("payloads");
+    const readAt = this.#clock.monotonic();
     const deps = await viewDepsAt(this.#app, this.#clock, query, signal);
     const answer = await view.read({ ...deps, ...this.redactionFor(visitor), payloads });
-    return { text: JSON.stringify(answer), after: view.after?.(answer) };
+    return { text: JSON.stringify(answer), after: view.after?.(answer), readAt };
   }
 
-  /** Drops the answers that are too old to be used, and then the oldest until the rest fit. */
+  /** Drops the answers that have expired, and then the oldest until the rest fit. */
   #trim(): void {
-    const oldest = this.#clock.monotonic() - INTERVAL_MS_MAX;
+    const now = this.#clock.monotonic();
     let bytes = 0;
     for (const entry of this.#cache.values()) bytes += entry.bytes;
     for (const [key, entry] of this.#cache) {
       const fits = this.#cache.size <= ENTRIES_MAX && bytes <= CACHE_BYTES_MAX;
-      if (isComputing(entry) || (fits && entry.madeAt > oldest)) continue;
+      if (entry.expiresAt === NOT_YET || (fits && now < entry.expiresAt)) continue;
       bytes -= entry.bytes;
       this.#cache.delete(key);
     }
   }
 }
 
+function newEntry(): Entry {
+  const result = Promise.withResolvers<ViewAnswer>();
+  const stop = new AbortController();
+  return { result, waiting: 0, stop, startedAt: NOT_YET, expiresAt: NOT_YET, bytes: 0 };
+}
+
+/** Until when followers get the answer of a read. */
+function expiryOf({ view, query }: ViewRequest, startedAt: number, endedAt: number): number {
+  // The past does not change any more.
+  if (query.has("at")) return endedAt + PAUSE_MS_MAX;
+  const { intervalMs = INTERVAL_MS_DEFAULT } = view;
+  const pauseMs = Math.min(PAUSE_FACTOR * (endedAt - startedAt - CHEAP_MS), PAUSE_MS_MAX);
+  return Math.max(startedAt + intervalMs, endedAt + pauseMs);
+}
+
 /** Waits for an entry's response. When the last waiter aborts, the computation is aborted too. */
 function waitFor(entry: Entry, signal?: AbortSignal): Promise<ViewAnswer> {
+  const answer = entry.result.promise;
   entry.waiting += 1;
-  if (!signal) return entry.answer;
+  if (!signal) return answer;
   const removeListener = onAbort(signal, () => {
     entry.waiting -= 1;
     if (entry.waiting === 0) entry.stop.abort();
   });
-  entry.answer.then(removeListener, removeListener);
-  return entry.answer;
+  answer.then(removeListener, removeListener);
+  return answer;
 }

@@ -2,10 +2,10 @@
 
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { FailedCount } from "../../src/client/index.ts";
 import { notice } from "../acting.ts";
-import { useAnswer } from "../answers.ts";
+import { oldestReadAt, useAnswer } from "../answers.ts";
 import { pressOwn } from "../keys.ts";
 import { knowsNodes } from "../names.ts";
 import { secondary } from "../pages/loaded.ts";
@@ -160,8 +160,26 @@ function Liveness() {
     return <span class="then">{durationText(Math.max(0, clock.value - aim.value))} ago</span>;
   }
   if (past.value !== undefined) return <span class="then">{momentText()}</span>;
-  if (!lost.value) return <span class="live">Live</span>;
+  if (!lost.value) return <Age />;
   return <span class="lost">{lost.value.store ? "Store unavailable" : "Offline"}</span>;
+}
+
+const LIVE_MS = 2_000;
+const AGE_CHECK_MS = 200;
+
+/** Says how old the oldest answer on the page is, unless all are recent. */
+function Age() {
+  const [seconds, setSeconds] = useState(0);
+  useEffect(() => {
+    const timer = setInterval(() => {
+      const ageMs = Date.now() - oldestReadAt.peek();
+      setSeconds(ageMs > LIVE_MS ? Math.round(ageMs / 1_000) : 0);
+    }, AGE_CHECK_MS);
+    return () => clearInterval(timer);
+  }, []);
+  if (seconds === 0) return <span class="live">Live</span>;
+  const age = seconds < 10 ? `${seconds}s` : durationText(seconds * 1_000);
+  return <span class="then">{age} old</span>;
 }
 
 const THEMES = ["auto", "light", "dark"] as const;

@@ -27,7 +27,6 @@ const HISTOGRAM_BUCKETS = 12;
 /** `GET api/errors?text=&since=&until=&sort=` */
 export const ERRORS: View = {
   right: "payloads",
-  maxAgeMs: 2_000,
   read: async (deps) => {
     const { query, clock } = deps;
     const sort = requireOneOf("sort", query.get("sort") || "newest", ["newest", "size"]);

@@ -16,7 +16,6 @@ const ROWS_MAX = 200;
 /** `GET api/history?id=` */
 export const HISTORY: View = {
   right: "read",
-  maxAgeMs: 2_000,
   read: async (deps) => {
     const found = await findAsked(deps, (store, id) => replayTask(store, deps.clock, id));
     const { id, value: history } = found;

@@ -30,7 +30,6 @@ import { momentOf, type View, type ViewDeps } from "./view.ts";
 /** `GET api/kinds?since=&until=` */
 export const KINDS: View = {
   right: "read",
-  maxAgeMs: 5_000,
   read: async (deps) => {
     const { store, now } = deps;
     const { from, to, unitMs } = periodOf(deps);

@@ -16,7 +16,6 @@ const LATELY_MS = 900_000;
 /** `GET api/limits` */
 export const LIMITS: View = {
   right: "read",
-  maxAgeMs: 1_000,
   read: async (deps) => {
     const { store, now } = deps;
     const { items, cursor } = await viewLimits(store, now, { limit: LIMITS_MAX });
@@ -31,7 +30,6 @@ export const LIMITS: View = {
 /** `GET api/limit?name=` */
 export const LIMIT: View = {
   right: "read",
-  maxAgeMs: 1_000,
   read: async (deps) => {
     const { store, now, query } = deps;
     const name = query.get("name") ?? "";

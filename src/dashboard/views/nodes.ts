@@ -58,8 +58,6 @@ const compare = new Intl.Collator("en", { numeric: true }).compare;
 /** `GET api/nodes` */
 export const NODES: View = {
   right: "read",
-  maxAgeMs: 1_000,
-  showsProgress: () => true,
   read: async (deps) => {
     const { store, query } = deps;
     const { status, offset, selects } = queryOf(query);
@@ -91,7 +89,6 @@ export const NODES: View = {
 export const NODE_VIEW: View = {
   // A task's node is derived from its input, so it is as confidential as a payload.
   right: "payloads",
-  maxAgeMs: 1_000,
   read: async (deps) => {
     const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
     const agent = (await readAgents(deps.store)).find(({ name }) => name === node.name);

@@ -12,7 +12,6 @@ const PREVIEWED_RUNS = 10;
 /** `GET api/schedules` */
 export const SCHEDULES: View = {
   right: "read",
-  maxAgeMs: 1_000,
   read: async (deps) => {
     const { app, past } = deps;
     const { items, cursor } = await app.schedules.list({ limit: SCHEDULES_MAX, ...past });

@@ -15,7 +15,6 @@ const MINUTES_MAX = 30 * 24 * 60;
 /** `GET api/stats?minutes=&queue=&name=` */
 export const STATS: View = {
   right: "read",
-  maxAgeMs: 5_000,
   read: async (deps) => {
     const { query, store, now } = deps;
     const minutes = requireInteger("minutes", Number(query.get("minutes") ?? 60), 1, MINUTES_MAX);

@@ -42,8 +42,6 @@ interface PageRequest {
 /** `GET api/tasks` */
 export const TASKS: View = {
   right: "read",
-  // A text search is too expensive to refresh that often, but rereading its rows by id is not.
-  showsProgress: (query) => !query.get("text") || query.has("ids"),
   read: async (deps): Promise<TaskList> => {
     const { query } = deps;
     const param = (name: string) => query.get(name) || undefined;

@@ -18,7 +18,7 @@ import { nodesText } from "../../task/nodes/node-names.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
 import { NotFound } from "../refusal.ts";
 import { rowOf, shortError } from "./task-row.ts";
-import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
+import { asSent, momentOf, TASK_INTERVAL_MS, type View, type ViewDeps } from "./view.ts";
 
 /** Most steps and tasks in an answer; the task's own steps are always included. */
 const TREE_SIZE_MAX = 2_000;
@@ -28,7 +28,7 @@ const EXAMPLES_MAX = 5;
 /** `GET api/tree?id=` */
 export const TASK_TREE: View = {
   right: "read",
-  maxAgeMs: 1_000,
+  intervalMs: TASK_INTERVAL_MS,
   read: async (deps) => {
     const id = requireId(deps.query.get("id") ?? "");
     const tree = await deps.app.tasks.tree(id, deps.past);

@@ -62,15 +62,14 @@ export function momentOf({ revision, now }: Pick<ViewDeps, "revision" | "now">):
   return { revision, now: new Date(now).toISOString() };
 }
 
+/** The `intervalMs` of a task, its steps and its log. */
+export const TASK_INTERVAL_MS = 500;
+
 /** A view, and the right that it needs. */
 export interface View {
   readonly right: Right;
-  /** How long an answer may be cached. Default 0. */
-  readonly maxAgeMs?: number;
-  /** How often followers get a new answer. Default 1,000. */
-  readonly updateIntervalMs?: number;
-  /** Whether it shows progress. Such views have their own refresh budget in `view-cache.ts`. */
-  showsProgress?(query: URLSearchParams): boolean;
+  /** How often it is read for its followers, unless it is expensive. Default 1,000. */
+  readonly intervalMs?: number;
   /** The part of a query that returns only what is new since this answer. */
   readonly after?: (answer: object) => object | undefined;
   readonly read: (deps: ViewDeps) => Promise<object>;

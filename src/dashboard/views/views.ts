@@ -39,7 +39,6 @@ import { WORKERS } from "./workers.ts";
 /** `GET api/overview` */
 const OVERVIEW: View = {
   right: "read",
-  maxAgeMs: 2_000,
   read: async (deps) => {
     const { store } = deps;
     const work = await viewHeldWork(store, deps.now);
@@ -70,7 +69,6 @@ const COUNTED_MAX = 1_000;
 /** `GET api/queues` */
 export const QUEUES: View = {
   right: "read",
-  maxAgeMs: 2_000,
   read: async (deps) => {
     const { queues } = await viewHeldWork(deps.store, deps.now);
     const { ofQueue, total } = await readCounts(deps.store, deps.now, COUNTED_MAX);
@@ -95,7 +93,6 @@ const NAMES_MAX = 1_000;
 /** `GET api/names`: the names of task types (`kinds`), queues, schedules and limits. */
 const NAMES: View = {
   right: "read",
-  maxAgeMs: 5_000,
   read: async (deps) => {
     const { app, past } = deps;
     const kinds = await readKindNames(deps);
@@ -115,7 +112,7 @@ const NAMES: View = {
 /** `GET api/health`: the findings of `etask doctor`. */
 const HEALTH: View = {
   right: "read",
-  maxAgeMs: 15_000,
+  intervalMs: 15_000,
   read: async ({ app, clock, redact: see }) => {
     const runtime = { clock, random: systemRandom };
     const url = app.store.url ?? "memory:";
@@ -128,8 +125,6 @@ const HEALTH: View = {
 /** `GET api/failed`: the number of failed tasks. It is cheap enough for every page to request. */
 const FAILED: View = {
   right: "read",
-  maxAgeMs: 5_000,
-  updateIntervalMs: 5_000,
   read: async (deps) =>
     ({
       failed: await countIn(deps.store, failedRange()),

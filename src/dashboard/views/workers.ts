@@ -29,7 +29,6 @@ const LOST_TASKS_MAX = 5;
 /** `GET api/workers` */
 export const WORKERS: View = {
   right: "read",
-  maxAgeMs: 2_000,
   read: async (deps) => {
     const { app, store, now, past } = deps;
     const { workers, running } = await viewWorkersWork(store);

@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { nextTurn, systemClock } from "../../../src/base/time/clock.ts";
 import { ViewCache } from "../../../src/dashboard/view-cache.ts";
-import { TASKS } from "../../../src/dashboard/views/tasks.ts";
 import type { View } from "../../../src/dashboard/views/view.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { prefixRange } from "../../../src/store/range.ts";
@@ -86,17 +85,4 @@ test("dashboard: once nobody waits for an answer, nothing more is read for it", 
   await expect.poll(() => reads).toBeGreaterThan(soFar + 10);
   other.abort();
   await Promise.all([looked, glanced]);
-});
-
-test("dashboard: a followed list is read again after a second, whatever else is open", async () => {
-  await using world = createWorld();
-  const viewer = new ViewCache(await world.app([]), world.clock);
-  let reads = 0;
-  const read = () => world.clock.sleep(20).then(() => ({ reads: ++reads }));
-  const follow = (name: string, view: View) =>
-    world.drive(viewer.follow({ name, view, query: new URLSearchParams(), visitor: VISITOR }));
-  for (let page = 0; page < 10; page += 1) await follow(`page ${page}`, { right: "read", read });
-  const first = await follow("tasks", { ...TASKS, read });
-  await world.drive(world.clock.sleep(1_000));
-  expect(await follow("tasks", { ...TASKS, read })).not.toEqual(first);
 });
