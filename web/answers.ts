@@ -40,10 +40,11 @@ effect(() => {
   const stop = new AbortController();
   const follow = async () => {
     const asked = shown.map(({ name, query }) => [name, query] as const);
-    const onRead = (index: number, at: number) => {
-      if (shown[index]) shown[index].readAt.value = at;
+    const onRead = (index: number, ageMs: number) => {
+      if (shown[index]) shown[index].readAt.value = Date.now() - ageMs;
     };
-    const options = { signal: stop.signal, readAfter: after, onLost: missed, onRead };
+    const maxAgeMs = () => Math.max(0, Date.now() - after);
+    const options = { signal: stop.signal, maxAgeMs, onLost: missed, onRead };
     for await (const { look, answer, refused } of from.followAll(asked, options)) {
       if (stop.signal.aborted) return;
       // Status 500 is a fault in this one answer, and its message says where to look.

@@ -155,10 +155,10 @@ export interface Followed {
 
 /** Options of `followAll`. */
 export interface FollowAllOptions extends FollowOptions {
-  /** No answer is older than this time, in ms as of `Date.now()`. Default: the time of the call. */
-  readonly readAfter?: number;
-  /** Called with the time at which an answer was last read, whether it has changed or not. */
-  readonly onRead?: (look: number, at: number) => void;
+  /** How old an answer may be, asked for each connection. By default the first reads afresh. */
+  readonly maxAgeMs?: () => number;
+  /** Called with the age of an answer each time that it is read, whether it has changed or not. */
+  readonly onRead?: (look: number, ageMs: number) => void;
 }
 
 type Refusal = Refused & { readonly status: number };
@@ -209,8 +209,8 @@ export class DashboardClient {
     looks: readonly (readonly [name: keyof DashboardAnswers, query?: object])[],
     options: FollowAllOptions = {},
   ): AsyncGenerator<Followed, void> {
-    checkClientOptions("follow", options, ["signal", "onLost", "readAfter", "onRead"]);
-    const { signal, readAfter = Date.now(), onRead } = options;
+    checkClientOptions("follow", options, ["signal", "onLost", "maxAgeMs", "onRead"]);
+    const { signal, onRead } = options;
     const headers = { accept: "text/event-stream" };
     // Servers end streams routinely. A reconnect must not repeat answers or log lines.
     const queries = looks.map(([, query]) => query);
@@ -218,7 +218,7 @@ export class DashboardClient {
     const known = new Map<number, string>();
     const connect: Connect = (signal, isPoll) => {
       const look = looks.map(([name], index) => `${name}?${queryText(queries[index])}`);
-      const maxAgeMs = Math.max(0, Math.floor(Date.now() - readAfter));
+      const maxAgeMs = options.maxAgeMs?.() ?? (known.size === 0 ? 0 : undefined);
       const query = { look, maxAgeMs, ages: onRead && 1, poll: isPoll ? 1 : undefined };
       return this.#send("follow", query, { headers, signal });
     };
@@ -231,7 +231,7 @@ export class DashboardClient {
       const { refused, ageMs, ...event } = JSON.parse(data) as FollowEvent;
       const { look, answer } = event;
       if (ageMs !== undefined) {
-        onRead?.(look, Date.now() - ageMs);
+        onRead?.(look, ageMs);
         continue;
       }
       // `revision` and `now` differ in otherwise equal answers, so they are left out here.

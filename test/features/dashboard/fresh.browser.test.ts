@@ -47,7 +47,7 @@ test.each([
   for (const row of [20, 40, 60]) {
     calls[0]?.ctx.progress(row);
     calls[0]?.ctx.log(`copied row ${row}`);
-    await expect.poll(async () => (await app.tasks.get(id)).progress?.percent).toBe(row);
+    await expect.poll(async () => (await app.tasks.get(id))?.progress?.percent).toBe(row);
     await expect.poll(async () => (await app.tasks.log(id)).lines.length).toBe(row / 20);
     await expectSoon(page, new RegExp(`${row} ?%[^]*copied row ${row}`));
   }

@@ -130,7 +130,7 @@ test("dashboard: a new follower gets a fresh answer, unless it accepts an older 
   };
   expect(await namesQueue({})).toBe(false);
   await served.app.tasks.enqueue("send", 1, { queue: "mail" });
-  expect(await namesQueue({ readAfter: 0 })).toBe(false);
+  expect(await namesQueue({ maxAgeMs: () => MINUTE_MS })).toBe(false);
   await expect.poll(() => namesQueue({})).toBe(true);
   const refused = await fetch(`${served.url}api/follow?look=health&maxAgeMs=soon`);
   expect(await refused.text()).toContain("maxAgeMs must be");
