@@ -21,8 +21,9 @@ export const LANE_MS_MAX = 9_999_999_999_999;
 /** In place of a name: the lane of shared entries with several names. */
 export const MIXED = "*";
 
-/** After a name: the lanes of child tasks, and of tasks that are about to be removed. */
+/** After a name: the lane of child tasks. */
 export const CHILDREN = "+";
+/** After a name: the lane of tasks that are about to be removed. */
 export const UNKEPT = "!";
 
 /** The whole directory. */

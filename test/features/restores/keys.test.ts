@@ -226,7 +226,8 @@ test("layout 2 has no seeds; after the upgrade, old tasks keep their keys", asyn
     name: "waiting",
     async run(_: undefined, ctx) {
       own.add(ctx.idempotencyKey);
-      await ctx.sleep("wait", "15s");
+      // It outlasts the upgrade, which waits 30 s for other processes.
+      await ctx.sleep("wait", "45s");
       await ctx.run(charge, "a later child");
     },
   });

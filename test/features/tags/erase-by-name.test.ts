@@ -159,10 +159,11 @@ test("erase: a call by name that arrives meanwhile is reported", async () => {
 
 test("erase: no key of the index names an erased task, however that has ended", async () => {
   await using world = createWorld();
-  const child = defineTask({ name: "child", run() {} });
+  const child = defineTask({ name: "child", retention: "10m", run() {} });
   const job = defineTask({
     name: "job",
     tags: [tag],
+    retention: "10m",
     async run(kind: string, ctx) {
       if (kind === "fails") throw new Error("broken");
       if (kind === "flow" || kind === "sleeps") await ctx.run(child);
@@ -182,6 +183,6 @@ test("erase: no key of the index names an erased task, however that has ended", 
   expect(await world.drive(app.erase({ tag }))).toMatchObject({ complete: true, removed: 8 });
   expect(await keys()).toEqual([]);
   // Entries that successes share go when their retention ends, like those under `expire/`.
-  await world.clock.advance("5d");
+  await world.clock.advance("20m");
   expect(await keysWith(world.store, /^(by|expire)\//)).toEqual([]);
 });
