@@ -14,7 +14,7 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import { hadAtMostOnce, hasCountedAttempt, mayHaveCalls } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { amendedTask } from "./amendment.ts";
-import { mayHaveDoneWork } from "./done-work.ts";
+import { hadNotStopped, mayHaveDoneWork } from "./done-work.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
 import type { ReusableCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
@@ -22,8 +22,9 @@ import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
 
 /**
  * Finds the tasks that run again because the retry "forgets" (discards the records of) the steps in
- * `keys`, and that have `atMostOnce`, an unknown outcome or a refused result. Searches these steps
- * at all depths. Omits what an undo has reversed, because that work may safely be done again.
+ * `keys`, and that have `atMostOnce`, an unknown outcome, a refused result or a handler that had
+ * not stopped. Searches these steps at all depths. Omits what an undo has reversed, because that
+ * work may safely be done again.
  */
 export async function riskyTasksOfSteps(
   store: Store,
@@ -44,7 +45,8 @@ export async function riskyTasksOfSteps(
     const [childName = ""] = task.id.slice(id.length + 1).split("/");
     if (undoneTasks.has(task.spec.parent?.id ?? "")) undoneTasks.add(task.id);
     if (undoneTasks.has(task.id) || !steps.has(stepOfTask(childName, run.records))) continue;
-    if (hasAtMostOnce(task) || hasUnknownOutcome(task) || mayHaveDoneWork(task)) found.push(task);
+    const isInDoubt = hasUnknownOutcome(task) || mayHaveDoneWork(task) || hadNotStopped(task);
+    if (hasAtMostOnce(task) || isInDoubt) found.push(task);
     if (!task.state.undo) continue;
     const flow = await readEndedRun(store, task, run.amendment);
     for (const undoneId of undoneIn(flow)) undoneTasks.add(undoneId);

@@ -1,7 +1,8 @@
 /**
  * Writes the cautions in the plan of a manual retry: sentences that name what will run again
- * although it may have done its work. That is the case if a task has `atMostOnce` and had begun, or
- * if a task or step ran to its end but its result was refused, for example as too large.
+ * although it may have done its work. That is the case if a task has `atMostOnce` and had begun, if
+ * a task or step ran to its end but its result was refused, for example as too large, or if a
+ * cancel has ended a task whose handler had not stopped.
  *
  * `plan.ts` collects such `Repeat`s, and {@link cautionsOf} turns them into text. Cautions are
  * separate from the plan's warnings, so that `skipCautions` can select them. A task gets
@@ -15,7 +16,7 @@ import { generationOf, isUndoing } from "../../task/records/current.ts";
 import { chunkKey } from "../../task/steps/step-record.ts";
 import { getsRepeatWarning, workToCheck } from "./at-most-once.ts";
 import type { StepsDecision } from "./decision.ts";
-import { isRefusedResult, mayHaveDoneWork } from "./done-work.ts";
+import { hadNotStopped, isRefusedResult, mayHaveDoneWork } from "./done-work.ts";
 import type { EndedRun } from "./ended-run.ts";
 import type { ReusableCalls } from "./late-calls.ts";
 import type { TaskAtEnd } from "./open-tasks.ts";
@@ -40,7 +41,7 @@ export function runsHookAgain({ spec, state }: Pick<StoredTask, "spec" | "state"
 export interface Repeat {
   /** The id of a task, or the quoted name of a step. */
   readonly name: string;
-  readonly why: "atMostOnce" | "result";
+  readonly why: keyof typeof BECAUSE;
 }
 
 /** The retried task itself as a repeat, if it needs a caution. */
@@ -57,7 +58,7 @@ export function repeatsAmong(retried: readonly TaskAtEnd[], calls?: ReusableCall
 }
 
 function repeatOf(task: TaskAtEnd): Repeat[] {
-  const why = mayHaveDoneWork(task);
+  const why = mayHaveDoneWork(task) ?? (hadNotStopped(task) ? "notStopped" : undefined);
   return why ? [{ name: task.id, why }] : [];
 }
 
@@ -95,7 +96,7 @@ export function cautionsOf(task: TaskAtEnd, repeats: readonly Repeat[]): string[
   const cautions = own ? [aboutTask(task, own)] : [];
   if (runsHookAgain(task)) cautions.push(`${HOOK_RUNS_AGAIN}.`);
   const check = workToCheck(task.state.state === "failed" ? "step" : "nothing", task.id);
-  for (const why of ["atMostOnce", "result"] as const) {
+  for (const why of ["atMostOnce", "result", "notStopped"] as const) {
     const steps = repeats.filter((repeat) => repeat.why === why && repeat.name !== task.id);
     const names = [...new Set(steps.map(({ name }) => name))];
     if (names.length === 0) continue;
@@ -109,11 +110,16 @@ export function cautionsOf(task: TaskAtEnd, repeats: readonly Repeat[]): string[
 const BECAUSE = {
   atMostOnce: "which has atMostOnce and had begun",
   result: "whose result was refused after it had run",
+  notStopped: "whose handler had not stopped when it was cancelled, and may still be running",
 };
 
 function aboutTask({ id, state: { state } }: TaskAtEnd, { why }: Repeat): string {
   if (state === "succeeded") {
     return `The retry repeats ${id}, which has atMostOnce and has succeeded. Check that this is wanted.`;
+  }
+  // A cancelled task cannot be resolved on these grounds.
+  if (why === "notStopped") {
+    return `The retry reruns ${id}, ${BECAUSE[why]}. Check that it has ended, and what it has done.`;
   }
   const check =
     state === "expired"

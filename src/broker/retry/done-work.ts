@@ -46,6 +46,17 @@ export function mayHaveDoneWork({
   return hadAtMostOnce(spec, state) && mayHaveBegun(spec, state) ? "atMostOnce" : undefined;
 }
 
+/**
+ * Whether a cancel has ended a task while its handler still ran. Two such records say less: the call
+ * of an agent is awaited by the retry, and a workflow that was ended without undos may only have
+ * been waiting in memory.
+ */
+export function hadNotStopped({ spec, state }: Pick<StoredTask, "spec" | "state">): boolean {
+  if (state?.state !== "cancelled" || !state.cancel?.forced) return false;
+  const callsAgent = Boolean(spec.agent ?? state.agent ?? state.accepted);
+  return !callsAgent && !(hasSteps(state) && state.cancel.undo === false);
+}
+
 /** Whether a task or a step has failed only because what it returned was refused. */
 export function isRefusedResult(error: TaskFailure | undefined): boolean {
   if (!error) return false;

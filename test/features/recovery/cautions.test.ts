@@ -1,4 +1,5 @@
 /** The plan of a retry has a caution for work that may be done, which a person must force. */
+import { once } from "node:events";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { defineTask } from "../../../src/index.ts";
@@ -166,4 +167,47 @@ test("cautions: none if another value than the result was refused", async () => 
   await start.delay(null, { id: "s" });
   expect(await planOf("s")).not.toHaveProperty("cautions");
   expect((await app.tasks.get("s"))?.error?.code).toBe("NOT_JSON");
+});
+
+/** Ignores a cancel, and works for an hour. */
+function defineDeaf({ clock }: World) {
+  return defineTask({ name: "deaf", run: () => clock.sleep(3_600_000) });
+}
+
+const notStopped = (name: string) => [
+  expect.stringContaining(`reruns ${name}, whose handler had not stopped when it was cancelled`),
+];
+
+test("cautions: a handler that has ignored its cancel has one, and one that obeyed has none", async () => {
+  await using world = createWorld();
+  const deaf = defineDeaf(world);
+  const polite = defineTask({
+    name: "polite",
+    run: (_: undefined, { signal }) => once(signal, "abort").then(() => signal.throwIfAborted()),
+  });
+  const { app, planOf } = await started(world, [deaf, polite]);
+  const handles = [
+    await deaf.delay(undefined, { id: "d" }),
+    await polite.delay(undefined, { id: "p" }),
+  ];
+  await world.clock.advance("1s");
+  for (const handle of handles) await world.drive(handle.cancel());
+  expect((await planOf("d")).cautions).toEqual(notStopped("d"));
+  await expect(app.tasks.retry("d")).rejects.toMatchObject({ code: "RETRY_REFUSED" });
+  expect(await planOf("p")).not.toHaveProperty("cautions");
+  await world.clock.advance("1h");
+});
+
+test("cautions: so has the handler of a child task, also in a retry from its step", async () => {
+  await using world = createWorld();
+  const deaf = defineDeaf(world);
+  const order = defineTask({ name: "order", run: (_: undefined, ctx) => ctx.run(deaf) });
+  const { planOf } = await started(world, [deaf, order]);
+  const handle = await order.delay(undefined, { id: "o" });
+  await world.clock.advance("1s");
+  await world.drive(handle.cancel());
+  await world.clock.advance("1m");
+  expect((await planOf("o")).cautions).toEqual(notStopped("o/deaf"));
+  expect((await planOf("o", { from: "deaf" })).cautions).toEqual(notStopped("o/deaf"));
+  await world.clock.advance("1h");
 });
