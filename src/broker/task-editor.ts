@@ -48,6 +48,7 @@ import { cancelTask, resolveCancel } from "./moves/cancel.ts";
 import { isOtherInput } from "./moves/change-spec.ts";
 import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from "./moves/edit.ts";
 import { editRunning } from "./moves/edit-running.ts";
+import { requireStaysJob } from "./moves/job-edit.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
 import { releaseSuccessorOfRemoved } from "./moves/release-successor.ts";
 import { keyOfSent, type SentSignal, sendSignal, signalOf } from "./moves/signal.ts";
@@ -276,6 +277,7 @@ export class TaskEditor implements TaskControl {
 
   /** Validates a new input with the task's definition, and adds what depends on the input. */
   async #withNewInput({ spec }: StoredTask, edit: Edit, method: "edit" | "retry"): Promise<Edit> {
+    requireStaysJob(spec, edit);
     if (!edit.input) return edit;
     const definition = this.#registry.find(spec.name);
     const input = await resolveNewInput(this.#store, spec, definition, edit.input.value, method);

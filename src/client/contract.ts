@@ -486,6 +486,8 @@ export type Act =
       readonly queue?: string | undefined;
       readonly in?: string | undefined;
       readonly id?: string | undefined;
+      /** A ULID that makes the request safe to repeat. It becomes the end of the task's id. */
+      readonly requestId?: string | undefined;
       readonly tags?: readonly string[] | undefined;
       readonly at?: string | undefined;
       readonly priority?: number | undefined;
@@ -523,6 +525,8 @@ export type Act =
   | {
       readonly action: "trigger" | "pauseSchedule" | "resumeSchedule" | "removeSchedule";
       readonly schedule: string;
+      /** For `trigger`: a ULID that makes the request safe to repeat. */
+      readonly requestId?: string | undefined;
       readonly reason?: string | undefined;
       readonly revision?: number | undefined;
     };

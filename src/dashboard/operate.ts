@@ -35,6 +35,8 @@ export interface Requester extends Redaction {
   readonly signal?: AbortSignal;
   /** A change of many tasks covers only those that matched at this revision. */
   readonly asOf?: number | undefined;
+  /** A ULID. All enqueues or triggers with the same one create one task. */
+  readonly requestId?: string | undefined;
 }
 
 /** @throws NotFound */
@@ -51,7 +53,7 @@ export async function runOperation<Result>(
   name: string,
   given: unknown,
 ): Promise<Result> {
-  const { app, visitor, signal, asOf } = requester;
+  const { app, visitor, signal, asOf, requestId } = requester;
   const operation = operationNamed(name);
   requireRight(visitor, operation.right);
   const { redact: redactResult } = operation;
@@ -79,6 +81,7 @@ export async function runOperation<Result>(
       clock: systemClock,
       asOf,
       ...(signal && { signal }),
+      ...(requestId && { requestId }),
       ...(requester.mayHideData && { redact: requester.redact }),
     });
   if (requester.hasCustomRedact) await requireVisibleInputs(requester, input, run);

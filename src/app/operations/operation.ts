@@ -50,6 +50,8 @@ export interface CallContext {
   readonly redact?: (task: TaskView) => TaskView;
   /** A change of many tasks covers only those that matched at this revision. */
   readonly asOf?: number | undefined;
+  /** A ULID. All enqueues or triggers with the same one create one task. */
+  readonly requestId?: string;
   /** Told of the progress of a long change. */
   readonly onProgress?: (progress: Pick<ManyProgress, "done"> & Partial<ManyProgress>) => void;
 }

@@ -2,9 +2,11 @@
  * Defines `etask enqueue`. It reads the task options from the flags, enqueues one task, or one for
  * each input of `--each`, and prints the ids. With `--wait`, it then prints the results.
  */
+
 import { type Command, Option } from "commander";
 import { onlyFields } from "../../app/operations/field.ts";
 import { FLAGGED_OPTIONS } from "../../app/operations/fields.ts";
+import { refuseJobs } from "../../app/operations/jobs.ts";
 import { WAIT_MS_MAX } from "../../base/async/wait-limit.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
@@ -74,6 +76,7 @@ export function addEnqueue(program: Command, cli: Cli): void {
       await runWithApp({ cli, given, input }, "tasks.enqueue", async (run) => {
         // With an app module, this throws if the app has no task of that name.
         if (given.app !== undefined) run.app.registry.get(name);
+        await refuseJobs(run.app, name);
         const { input: one, ...options } = run.input;
         const tasks = list
           ? await enqueueList(run, name, list)

@@ -27,6 +27,7 @@ import { actOnTasks, responseFor, retryGroup, withoutEmptyFields } from "./tasks
 const SKIPS = ["skipWarnings", "skipCautions"];
 const GROUP_FIELDS = ["dryRun", "cursor", "asOf", ...SKIPS, "text", "since", "until"];
 const ENQUEUE_FIELDS = Object.keys(operationNamed("tasks.enqueue").options ?? {});
+const ULID = /^[0-7][\dA-HJKMNP-TV-Z]{25}$/;
 
 type Receipt = { id?: string; changed?: boolean; enqueued?: string };
 
@@ -46,7 +47,7 @@ const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
   run: { runs: "tasks.edit" },
   edit: { runs: "tasks.edit", fields: ["change"] },
   retryGroup: { runs: "tasks.retry", target: "group", fields: GROUP_FIELDS },
-  enqueue: { runs: "tasks.enqueue", target: "name", fields: ENQUEUE_FIELDS },
+  enqueue: { runs: "tasks.enqueue", target: "name", fields: [...ENQUEUE_FIELDS, "requestId"] },
   pause: { runs: "queues.pause", target: "queue", fields: ["reason", "revision"] },
   resume: { runs: "queues.resume", target: "queue", fields: ["revision"] },
   purge: { runs: "queues.purge", target: "queue", fields: ["asOf"] },
@@ -61,7 +62,7 @@ const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
   drainAgent: { runs: "agents.drain", target: "agent", fields: ["reason"] },
   resumeAgent: { runs: "agents.resume", target: "agent" },
   dismiss: { runs: "findings.dismiss", target: "task" },
-  trigger: { runs: "schedules.trigger", target: "schedule" },
+  trigger: { runs: "schedules.trigger", target: "schedule", fields: ["requestId"] },
   pauseSchedule: { runs: "schedules.pause", target: "schedule", fields: ["reason", "revision"] },
   resumeSchedule: { runs: "schedules.resume", target: "schedule", fields: ["revision"] },
   removeSchedule: { runs: "schedules.remove", target: "schedule" },
@@ -86,7 +87,16 @@ export function parseAct(body: unknown): Act {
   if (supported.includes("dryRun") && "dryRun" in fields) requireBoolean("dryRun", fields.dryRun);
   for (const name of ["force", ...SKIPS]) requireBoolean(name, fields[name] ?? false);
   requireInteger("asOf", fields.asOf ?? 0, 0, Number.MAX_SAFE_INTEGER);
+  checkRequestId(fields);
   return fields as Act;
+}
+
+function checkRequestId({ requestId, id }: OperationInput): void {
+  if (requestId === undefined || requestId === null) return;
+  if (typeof requestId !== "string" || !ULID.test(requestId)) {
+    throw new InvalidOptionsError(`requestId must be a ULID; got ${shown(requestId)}.`);
+  }
+  if (id) throw new InvalidOptionsError("Set either id or requestId, not both.");
 }
 
 function selectorOf(action: string, fields: object): keyof typeof SELECTORS {
@@ -105,12 +115,19 @@ export async function performAct(asker: Requester, act: Act): Promise<Acted> {
   await requireReached(requester);
   if (action === "retryGroup") return retryGroup(requester, act);
   if (!target) return actOnTasks(requester, name, act as never);
-  const fields = withoutEmptyFields(act);
+  const { requestId: _, ...fields } = withoutEmptyFields(act);
+  const requestId = "requestId" in act ? act.requestId : undefined;
   const input = inputFor(operation, fields, target);
   try {
-    const { id, changed, enqueued } = await runOperation<Receipt>(requester, name, input);
+    const { id, changed, enqueued } = await runOperation<Receipt>(
+      { ...requester, requestId },
+      name,
+      input,
+    );
     const wasNeedless = (action === "resumeAgent" || action === "dismiss") && !changed;
     if (wasNeedless) return responseFor([]);
+    // A repeated request gets the answer of the first one.
+    if (requestId && id?.endsWith(requestId)) return responseFor([id]);
     if (id && enqueued === "joined") return responseFor([id], { done: 0, enqueued });
     if (id && enqueued === "replaced") return responseFor([id], { enqueued });
     // A new task is named by its id, and a limit with a key as in "emails for tenant-7".

@@ -33,6 +33,8 @@ export interface EnqueueRequest {
   readonly caller?: string;
   /** The call may store its input without the workers' codec. It is not stored. */
   readonly allowPlain?: true;
+  /** @internal Its `id` was generated for the call, and so counts as none that a user chose. */
+  readonly hasGeneratedId?: true;
   /** The caller's transaction, as it was given. */
   readonly tx?: unknown;
   /** The signal of `signalOrStart`. */

@@ -8,6 +8,7 @@
  */
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { marksOf } from "../../base/values/marks.ts";
 import type { Store } from "../../store/store.ts";
 import type { TaskOptions } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
@@ -32,6 +33,8 @@ export interface PublishedOptions {
   readonly codec?: number;
   /** 1 if the definition has an `onFailed` function. */
   readonly onFailed?: number;
+  /** 1 if its tasks are jobs of `etask/bullmq`. */
+  readonly ownWorker?: number;
 }
 
 /** The record at `definition/{name}`. */
@@ -53,6 +56,7 @@ export const decodePublished: Decoder<PublishedDefinition> = decoder(COMMON, {
   tags: "number?",
   codec: "number?",
   onFailed: "number?",
+  ownWorker: "number?",
   hash: "text",
   superseded: "texts",
   at: "number",
@@ -73,6 +77,7 @@ export function optionsToPublish(task: TaskOptions, encodes: boolean): Published
     ...((typeof tags === "function" || tags.length > 0) && { tags: 1 }),
     ...(encodes && { codec: 1 }),
     ...(task.onFailed && { onFailed: 1 }),
+    ...(marksOf(task)?.ownWorker && { ownWorker: 1 }),
   };
 }
 

@@ -19,7 +19,8 @@ import type { StepRecord } from "./step-record.ts";
 /** Marks the record of a seed, in its field `of`. Other function steps lack that field. */
 export const CALLBACK_SEED = "callback";
 
-const SIGNAL_PREFIX = "etask.callback:";
+/** Begins the name of the signal of every callback. */
+export const SIGNAL_PREFIX = "etask.callback:";
 const TOKEN = /^([\w-]{4,2000})[0-9a-f]{32}$/;
 const ADDRESS = /^([^#]+)#([A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99})$/;
 

@@ -8,7 +8,7 @@ import { createApp } from "../../../src/index.ts";
 import { withinAt } from "../cli/within.ts";
 import { failAlways } from "./shop.ts";
 
-test("bullmq: list, failed, get and why print a job's name, without its controls", async () => {
+test("bullmq: list, failed, get and why print a job's name without controls, and enqueue adds none", async () => {
   const folder = await mkdtemp(join(tmpdir(), "etask-labels-"));
   onTestFinished(() => rm(folder, { recursive: true }));
   const store = `embedded:${folder}`;
@@ -22,4 +22,6 @@ test("bullmq: list, failed, get and why print a job's name, without its controls
     const { stdout } = await withinAt(store, "tasks", ...args);
     expect(stdout, args[0]).toMatch(/(bull-mail:|Label:|label) +reset\ufffd\[2J/);
   }
+  const { stderr } = await withinAt(store, "enqueue", "bull-mail", "--input", '{"to":"ada"}');
+  expect(stderr).toContain("queue.add(name, data)");
 });

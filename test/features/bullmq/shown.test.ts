@@ -2,6 +2,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { expect, onTestFinished, test } from "vitest";
 import { UnrecoverableError } from "../../../src/bullmq/index.ts";
+import { createDashboard } from "../../../src/dashboard/index.ts";
 import { failAlways, openShop } from "./shop.ts";
 
 test("bullmq: a limiter is shown and changed as the limit of its queue", async () => {
@@ -86,4 +87,41 @@ test("bullmq: a duplicate is no cause for a warning", async () => {
   expect(warned).toEqual([]);
   for (const input of [1, 2]) await world.drive(app.tasks.enqueue("plain", input, { id: "p" }));
   expect(warned).toEqual(["etask:task:input-ignored"]);
+});
+
+test("bullmq: only a Queue adds a job, and an edit must leave it a job", async () => {
+  const { world, app, queue, add, work } = await openShop();
+  await work(failAlways);
+  const [waiting, failed] = [
+    await add("later", { delay: 3_600_000, jobId: "w" }),
+    await add("now"),
+  ];
+  await world.clock.advance("5s");
+  // The second app lacks the definition, as a command or a dashboard does.
+  for (const each of [app, await world.app([])]) {
+    const call = async (operation: string, body: object) => {
+      const init = { method: "POST", headers: { "content-type": "application/json" } };
+      const request = new Request(`http://localhost/api/${operation}`, {
+        ...init,
+        body: JSON.stringify(body),
+      });
+      const answer = createDashboard(each, { authorize: () => "all" }).fetch(request);
+      return (await world.drive(answer)).text();
+    };
+    const [type, input] = [{ name: "bull-mail", queue: "bull-mail" }, { to: "ada" }];
+    expect(await call("tasks.enqueue", { ...type, input })).toContain("queue.add(name, data)");
+    expect(await call("tasks.enqueueMany", { ...type, items: [{ input }] })).toContain("queue.add");
+    expect(await call("tasks.edit", { id: waiting, input })).toContain("must have name, data");
+    expect(await call("tasks.retry", { id: failed, input })).toContain("must have name, data");
+    expect(await call("tasks.edit", { id: waiting, queue: "other" })).toContain(
+      "must stay bull-mail",
+    );
+  }
+  expect((await app.tasks.list()).items).toHaveLength(2);
+  const input = { ...Object((await app.tasks.get(waiting))?.input), data: { to: "ada" } };
+  await world.drive(app.tasks.edit(waiting, { input }));
+  expect(await world.drive(queue.getJob("w"))).toMatchObject({
+    name: "later",
+    data: { to: "ada" },
+  });
 });

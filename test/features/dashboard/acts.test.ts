@@ -43,6 +43,8 @@ const REFUSED: readonly (readonly [request: object, message: string])[] = [
   [{ action: "retryGroup", group: "g", change: { priority: 1 } }, 'not support "change"'],
   [{ action: "retryGroup" }, "group must be"],
   [{ action: "remove", tasks, filter }, 'not support "filter"'],
+  [{ action: "enqueue", name: "charge", requestId: "7" }, "requestId must be a ULID"],
+  [{ action: "enqueue", name: "charge", id: "c", requestId: "0".repeat(26) }, "not both"],
   [{ action: "remove" }, "needs tasks or filter"],
   [{ action: "remove", tasks, revision: 1 }, 'not support "revision"'],
   [{ action: "remove", tasks: [{ id: "a", ifRevision: 1 }] }, 'no option "ifRevision"'],

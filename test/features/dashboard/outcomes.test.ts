@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { createClient } from "../../../src/client/index.ts";
 import type { Redact } from "../../../src/dashboard/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { readTask } from "../../../src/task/read/task-reader.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineDeaf, defineSync } from "./outcomes.ts";
 import { serveDashboard } from "./support.ts";
@@ -123,4 +124,28 @@ test("outcomes: the redacted input of a schedule cannot be overwritten", async (
   await client.call("schedules.edit", { name: "mail", input: "new" });
   expect(await schedules.get("pay")).toMatchObject({ input: "4111", every: 7_200_000 });
   expect(await schedules.get("mail")).toMatchObject({ input: "new" });
+});
+
+test("outcomes: an enqueue or a trigger with the same requestId creates one ordinary task", async () => {
+  const mail = defineTask({ name: "mail", idPrefix: "mail-", run: () => {} });
+  const index = defineTask({ name: "index", debounce: { key: "all", wait: "1h" }, run: () => {} });
+  await using served = await serveDashboard([mail, index]);
+  const { app } = served;
+  const client = createClient({ url: served.url });
+  await app.schedules.create("nightly", { task: "mail", cron: "0 3 1 1 *" });
+  await app.createWorker().start();
+  const requestId = "01ARZ3NDEKTSV4RRFFQ69G5FAV";
+  for (const [request, id] of [
+    [{ action: "enqueue", name: "mail", requestId }, `mail-${requestId}`],
+    [{ action: "enqueue", name: "index", requestId }, requestId],
+    [{ action: "trigger", schedule: "nightly", requestId }, `nightly@trigger-${requestId}`],
+  ] as const) {
+    const answers = [await client.act(request), await client.act(request)];
+    expect(answers).toEqual(Array(2).fill({ done: 1, refused: [], ids: [id] }));
+  }
+  expect((await app.tasks.list()).items).toHaveLength(3);
+  // An id that the caller had chosen would keep the task for 4 days.
+  await app.tasks.handle(`mail-${requestId}`).result();
+  const { at, expireAt } = (await readTask(app.services.store, `mail-${requestId}`))?.state ?? {};
+  expect(Number(expireAt) - Number(at)).toBe(3_600_000);
 });
