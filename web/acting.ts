@@ -1,6 +1,6 @@
 /** Executes a user's actions and reports their outcome. */
 import { signal } from "@preact/signals";
-import type { Act, Acted } from "../src/client/index.ts";
+import { type Act, type Acted, DashboardError } from "../src/client/index.ts";
 import { shortId } from "./ids.ts";
 import { client } from "./state.ts";
 
@@ -14,6 +14,19 @@ export const notice = signal<
     }
   | undefined
 >(undefined);
+
+/** The task whose open form says how it is to run. A plain retry or start would ignore that. */
+export const beingChanged = signal<string | undefined>(undefined);
+
+/** Whether a retry or start of these tasks has to wait for an open form, which is then reported. */
+export function waitsForForm(tasks?: readonly { readonly id: string }[]): boolean {
+  const id = beingChanged.value;
+  // Without a list, the server selects the tasks, and may select this one.
+  if (id === undefined || tasks?.every((task) => task.id !== id)) return false;
+  const text = `Nothing was started: the form of ${shortId(id)} is open. Send it, or close it.`;
+  notice.value = { text, bad: true };
+  return true;
+}
 
 /** A repetition within this time after an action is taken for a slip. */
 export const TWICE_MS = 500;
@@ -51,7 +64,10 @@ export function say(acted: Acted, done: string): void {
   const [[first], skipped] = [acted.refused, skippedText(acted)];
   const outcome = outcomeText(acted, done);
   notice.value = first
-    ? { text: `${outcome}; ${shortId(first.id)}: ${first.why}${skipped}`, bad: true }
+    ? {
+        text: `${outcome}; ${shortId(first.id)}: ${withoutRevisions(first.why)}${skipped}`,
+        bad: true,
+      }
     : { text: `${outcome}.${skipped}`, bad: skipped !== "" };
 }
 
@@ -73,15 +89,51 @@ export function outcomeText(
 
 /** Resolves to `undefined` if the request has failed, and reports that. */
 export async function send(request: Act): Promise<Acted | undefined> {
+  const starts = ["retry", "retryGroup", "run"].includes(request.action);
+  if (starts && waitsForForm("tasks" in request ? request.tasks : undefined)) return undefined;
   try {
-    return await client.value.act(request);
+    return await working(client.value.act(request));
   } catch (error) {
     notice.value = { text: messageOf(error), bad: true };
     return undefined;
   }
 }
 
+/**
+ * Shows the button with the focus as busy until a request has its answer. That is the button which
+ * was pressed, or the one that has opened its dialog or menu.
+ */
+export async function working<Answer>(request: Promise<Answer>): Promise<Answer> {
+  const button = document.activeElement?.closest("button");
+  button?.setAttribute("aria-busy", "true");
+  try {
+    return await request;
+  } finally {
+    button?.removeAttribute("aria-busy");
+  }
+}
+
+// Safari gives a clicked button no focus.
+document.addEventListener(
+  "click",
+  ({ target }) => (target as Element).closest("button")?.focus({ preventScroll: true }),
+  { capture: true },
+);
+
+/** Whether a request has no answer from the dashboard, but at most one from a proxy. */
+export function isUnanswered(error: unknown): boolean {
+  if (error instanceof DashboardError) return error.code === "HTTP" && error.status >= 500;
+  // That is how `fetch` fails, in words that differ among browsers.
+  return error instanceof TypeError;
+}
+
 /** The text for a failed request. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  if (isUnanswered(error)) return "The server did not answer. A change may still have been made.";
+  return withoutRevisions(error instanceof Error ? error.message : String(error));
+}
+
+/** Rewords the refusal of a change to something that somebody else has changed first. */
+export function withoutRevisions(text: string): string {
+  return text.replace(/ since revision \d+: (.*) since revision \d+\./s, " meanwhile: $1.");
 }

@@ -10,7 +10,7 @@ import {
   type DivergenceGroup,
 } from "../../src/client/divergence-groups.ts";
 import type { TaskAnswer, TaskQuery, TaskRow } from "../../src/client/index.ts";
-import { notice } from "../acting.ts";
+import { messageOf, notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { confirm } from "../parts/confirm.tsx";
 import type { MenuItem } from "../parts/menu.tsx";
@@ -75,7 +75,7 @@ async function previewOf(tasks: readonly { readonly id: string }[]): Promise<Pre
       for (const caution of plan.cautions ?? []) cautions.add(caution);
       return plan.divergence ? [{ id, ...plan.divergence }] : [];
     } catch (error) {
-      refusals.push((error as Error).message);
+      refusals.push(messageOf(error));
       return [];
     }
   };
@@ -149,7 +149,7 @@ async function review(preview: Promise<Preview>): Promise<void> {
     });
     if (answer !== undefined) await acceptEach(workflows);
   } catch (error) {
-    notice.value = { text: (error as Error).message, bad: true };
+    notice.value = { text: messageOf(error), bad: true };
   }
 }
 
@@ -185,7 +185,7 @@ async function acceptEach(workflows: readonly DivergedWorkflow[]): Promise<void>
       await client.value.call("tasks.retry", { id, acceptCode: true, ifDivergence });
       count += 1;
     } catch (error) {
-      refusals.push((error as Error).message);
+      refusals.push(messageOf(error));
     }
     notice.value = { text: `${done()} so far…`, stop };
   };

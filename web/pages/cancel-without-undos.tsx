@@ -1,5 +1,5 @@
 import type { TaskAnswer, UndosAnswer } from "../../src/client/index.ts";
-import { messageOf, notice } from "../acting.ts";
+import { messageOf, notice, working } from "../acting.ts";
 import { ask } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { confirm, REASON } from "../parts/confirm.tsx";
@@ -9,8 +9,8 @@ type Task = TaskAnswer["task"];
 
 /** Ends a workflow without running its code, after showing the undos that this skips. */
 export function cancelWithoutUndos(task: Task): Promise<void> {
-  return confirmAndCancel(task).catch((error: Error) => {
-    notice.value = { text: error.message, bad: true };
+  return confirmAndCancel(task).catch((error) => {
+    notice.value = { text: messageOf(error), bad: true };
   });
 }
 
@@ -20,7 +20,7 @@ async function confirmAndCancel({ id, name, parent }: Task): Promise<void> {
   await confirm({
     title: `End ${name} ${shortId(id)} without undos?`,
     text: parent ? `${own} ${above}` : own,
-    details: <SkippedUndos id={id} of={await ask("undos", { id })} />,
+    details: <SkippedUndos id={id} of={await working(ask("undos", { id }))} />,
     field: REASON,
     yes: "End task",
     no: "Don’t end",

@@ -1,6 +1,6 @@
 /** The page of one queue. */
 import type { QueueList, StatSeries } from "../../src/client/index.ts";
-import { act, messageOf, notice } from "../acting.ts";
+import { act, messageOf, notice, working } from "../acting.ts";
 import { actOrSay } from "../acting-in-forms.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
@@ -115,7 +115,7 @@ const LEFT_BY_PURGE = "Workflows in progress, their steps, and onFailed hooks";
 
 /** Asks with a count, and removes only the tasks that waited when it was taken. */
 async function purge(queue: string): Promise<void> {
-  const { count, exact, revision: asOf } = await ask("purge", { name: queue });
+  const { count, exact, revision: asOf } = await working(ask("purge", { name: queue }));
   if (count === 0) {
     notice.value = { text: `Nothing to remove. ${LEFT_BY_PURGE} stay.` };
     return;

@@ -1,5 +1,5 @@
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
-import { notice } from "../acting.ts";
+import { messageOf, notice } from "../acting.ts";
 import { REASON } from "../parts/confirm.tsx";
 import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Draft, type Field, FieldForm, type Values } from "../parts/fields.tsx";
@@ -35,10 +35,19 @@ export function Resolve({ of: { id, name, revision, parent }, steps = [], done }
       done();
       return undefined;
     } catch (error) {
-      return (error as Error).message;
+      return messageOf(error);
     }
   };
-  return <FieldForm id="resolve" fields={fields} yes="Continue" save={save} revision={revision} />;
+  return (
+    <FieldForm
+      id="resolve"
+      fields={fields}
+      yes="Continue"
+      save={save}
+      revision={revision}
+      isPinned
+    />
+  );
 }
 
 /** The choice among the steps that may have ended the workflow, if there are any. */

@@ -206,8 +206,8 @@ function ScheduleActions({
   if (!may("schedules")) return null;
   const trigger = async () => {
     const text = `This enqueues ${task} in queue ${queue} now, in addition to its regular runs.`;
-    const sure = await confirm({ title: `Run ${schedule} now?`, text, yes: "Run now" });
-    if (sure !== undefined) act({ action: "trigger", schedule }, "created");
+    const save = () => actOrSay({ action: "trigger", schedule }, "created");
+    await confirm({ title: `Run ${schedule} now?`, text, yes: "Run now", save });
   };
   const pause = async () => {
     const text = "It creates no more tasks until it is resumed.";

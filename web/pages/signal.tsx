@@ -1,7 +1,10 @@
 import { useRef } from "preact/hooks";
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
+import type { SIGNAL_PREFIX } from "../../src/task/steps/callback-token.ts";
 import { notice } from "../acting.ts";
+import { isUnconfirmed, sendOnce } from "../acting-in-forms.ts";
 import { shortId } from "../ids.ts";
+import { confirm } from "../parts/confirm.tsx";
 import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { client, linkTo } from "../state.ts";
@@ -9,6 +12,8 @@ import { client, linkTo } from "../state.ts";
 type Steps = TreeAnswer["steps"];
 
 const CHILDREN_SHOWN_MAX = 10;
+/** A copy, because its module needs Node. */
+const OF_CALLBACK: typeof SIGNAL_PREFIX = "etask.callback:";
 
 /** A child task that waits for a signal. Without `signal`, its steps are not known. */
 interface WaitingChild {
@@ -16,10 +21,28 @@ interface WaitingChild {
   readonly signal?: string;
 }
 
+function openWaits(steps: Steps): Steps {
+  return steps.filter(({ kind, state, lost }) => kind === "signal" && state === "open" && !lost);
+}
+
+function isCallback({ signal }: Steps[number]): boolean {
+  return signal?.startsWith(OF_CALLBACK) === true;
+}
+
 function awaitedIn(steps: Steps): string[] {
-  return steps.flatMap(({ kind, state, lost, signal }) =>
-    kind === "signal" && state === "open" && !lost && signal ? [signal] : [],
-  );
+  return openWaits(steps).flatMap((wait) => (isCallback(wait) ? [] : (wait.signal ?? [])));
+}
+
+/** Asks before a signal is sent that the workflow does not wait for. */
+async function mayBeEarly(signal: string, awaited: readonly string[], hasChildren: boolean) {
+  const text = [
+    awaited.length > 0 && `It waits for ${[...new Set(awaited)].join(", ")}.`,
+    hasChildren && "A signal does not reach its children.",
+    "The signal is kept, and counts if this workflow waits for it later.",
+  ];
+  const title = `This workflow does not wait for ${signal}`;
+  const question = { title, text: text.filter(Boolean).join(" "), yes: "Send anyway" };
+  return (await confirm({ ...question, no: "Don’t send", isDangerous: true })) !== undefined;
 }
 
 function waitingBelow(steps: Steps): WaitingChild[] {
@@ -52,21 +75,30 @@ export function SendSignal({
     { name: "value", label: "Value (JSON)", type: JSON_VALUE, empty: "none" },
   ];
   const save = async ({ signal, value }: Values) => {
-    const child = children.find((each) => each.signal === signal);
-    if (child && !awaited.includes(String(signal))) {
-      return `Nothing was sent: ${shortId(child.id)} waits for ${signal}, and this task does not.`;
+    const [name, content] = [String(signal), { id, signal, value }];
+    // The wait may have ended through the very signal whose answer was lost.
+    if (!awaited.includes(name) && !isUnconfirmed(content)) {
+      const child = children.find((each) => each.signal === name);
+      if (child) {
+        return `Nothing was sent: ${shortId(child.id)} waits for ${name}, and this task does not.`;
+      }
+      if (!(await mayBeEarly(name, awaited, children.length > 0))) return "It was not sent.";
     }
-    try {
-      await client.value.call("tasks.signal", { id, signal, value });
-      notice.value = { text: `Signal ${signal} sent.` };
+    return sendOnce(content, async (signalId) => {
+      await client.value.call("tasks.signal", { ...content, signalId });
+      notice.value = { text: `Signal ${name} sent.` };
       done();
-      return undefined;
-    } catch (error) {
-      return (error as Error).message;
-    }
+    });
   };
   return (
     <>
+      {openWaits(steps)
+        .filter(isCallback)
+        .map(({ name }) => (
+          <p key={name} class="note">
+            No signal completes its callback {name}. Only a call with the callback’s token does.
+          </p>
+        ))}
       {children.slice(0, CHILDREN_SHOWN_MAX).map(({ id, signal }) => (
         <p key={`${id} ${signal}`} class="note">
           Its child {shortId(id)} {signal ? `waits for ${signal}` : "may wait for a signal"}.{" "}

@@ -1,7 +1,8 @@
 /** The forms that signal, edit, retry or resolve a task. Its actions open one at a time. */
 import { signal } from "@preact/signals";
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
+import { beingChanged } from "../acting.ts";
 import { Caution } from "../parts/help.tsx";
 import { may, past, route, setQuery } from "../state.ts";
 import { Edit } from "./edit.tsx";
@@ -37,7 +38,7 @@ function close(): void {
 }
 
 /** The forms that apply to a task, and that the user has the rights for. */
-export function formsOf({ task, hasSteps, cut }: TaskAnswer): Form[] {
+export function formsOf({ task, hasSteps }: TaskAnswer): Form[] {
   const { finishedAt, parent, state } = task;
   const forms: Form[] = [];
   const mayRetry = finishedAt && !parent && may("retry");
@@ -45,7 +46,7 @@ export function formsOf({ task, hasSteps, cut }: TaskAnswer): Form[] {
     forms.push({ name: "signal", title: "Send a signal" });
   }
   if (hasSteps && mayRetry) forms.push({ name: "retry-from", title: "Retry from a step" });
-  if (cut.input === 0 && may("edit") && may("payloads")) {
+  if (may("edit") && may("payloads")) {
     if (state === "pending" || state === "scheduled") forms.push({ name: "edit", title: "Edit" });
     if (mayRetry) forms.push({ name: "edit", title: "Retry with changes" });
   }
@@ -69,7 +70,7 @@ export function TaskForm({
   readonly of: TaskAnswer;
   readonly steps: TreeAnswer["steps"] | undefined;
 }) {
-  const { task, inputRedacted = false } = answer;
+  const { task } = answer;
   const form = formsOf(answer).find(({ name }) => name === opened.value);
   useEffect(
     () => () => {
@@ -77,6 +78,14 @@ export function TaskForm({
     },
     [],
   );
+  const isChanging = isBeingChanged(answer) && past.value === undefined;
+  useLayoutEffect(() => {
+    if (!isChanging) return undefined;
+    beingChanged.value = task.id;
+    return () => {
+      beingChanged.value = undefined;
+    };
+  }, [isChanging]);
   // The question before a retry links to a form, and so does the signal form of a parent.
   const linked = route.value.query.get("form");
   useEffect(() => {
@@ -102,8 +111,10 @@ export function TaskForm({
           <Caution key={reason.code} of={reason} />
         ))}
       {form.name === "signal" && <SendSignal to={task} steps={steps} done={close} />}
-      {form.name === "retry-from" && <RetryFrom of={task} steps={steps} done={close} />}
-      {form.name === "edit" && <Edit of={task} inputRedacted={inputRedacted} done={close} />}
+      {form.name === "retry-from" && (
+        <RetryFrom of={task} failedAt={answer.step} steps={steps} done={close} />
+      )}
+      {form.name === "edit" && <Edit of={answer} done={close} />}
       {form.name === "resolve" && <Resolve of={task} steps={steps} done={close} />}
     </section>
   );

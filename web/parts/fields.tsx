@@ -6,7 +6,7 @@
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
-import { TWICE_MS } from "../acting.ts";
+import { messageOf, TWICE_MS } from "../acting.ts";
 import { type FieldType, JSON_VALUE } from "./field-types.ts";
 
 const ROWS_MAX = 16;
@@ -34,7 +34,7 @@ export type Values = Readonly<Record<string, unknown>>;
 export interface Draft {
   /** The values of the fields that the user has changed. */
   readonly changed: Values;
-  /** The form's `revision` when the user began to type. */
+  /** The last `revision` at which the fields were as the user saw them before typing. */
   readonly revision: number | undefined;
 }
 
@@ -91,6 +91,8 @@ interface FormProps {
   readonly save: (values: Values, draft: Draft) => Promise<string | undefined>;
   /** The revision of what is being edited. */
   readonly revision?: number | undefined;
+  /** Every change of that revision is a conflict, also one that no field shows. */
+  readonly isPinned?: boolean;
   /** A choice of the user that brings other fields. What was typed into the remaining ones stays. */
   readonly variant?: string | undefined;
   /** The prefix of the ids of its fields, where two forms have fields of the same name. */
@@ -103,18 +105,23 @@ interface FormProps {
   readonly children?: (values: Values) => ComponentChildren;
 }
 
+/** A change that no field shows, such as a pause, is no conflict with what the user has typed. */
+function revisionToSave(seen: FormProps, now: FormProps): number | undefined {
+  const shown = ({ fields }: FormProps) => JSON.stringify(fields.map(({ value }) => value));
+  return now.isPinned || shown(seen) !== shown(now) ? seen.revision : now.revision;
+}
+
 /** A form. */
 export function FieldForm(props: FormProps) {
   const { yes, save, id = "field", no, cancel, children } = props;
   /** What the form was given when the user began to type. */
   const begun = useSignal<FormProps | undefined>(undefined);
   const seen = begun.value ?? props;
-  const { revision } = seen;
   const { fields } = seen.variant === props.variant ? seen : props;
   const typed = useSignal<Readonly<Record<string, string>>>({});
   const refusal = useSignal<string | undefined>(undefined);
   const isChecked = useSignal(false);
-  const isSaving = useRef(false);
+  const isSaving = useSignal(false);
   const savedAt = useRef<number | undefined>(undefined);
   const contents = fields.map((field) => contentOf(field, typed.value[field.name]));
   const said = refusal.value;
@@ -122,15 +129,16 @@ export function FieldForm(props: FormProps) {
   const submit = async (event: Event) => {
     event.preventDefault();
     // A second submit would send the emptied form.
-    if (isSaving.current || performance.now() - (savedAt.current ?? -TWICE_MS) < TWICE_MS) return;
+    if (isSaving.value || performance.now() - (savedAt.current ?? -TWICE_MS) < TWICE_MS) return;
     const wrong = contents.find(({ mistake }) => mistake !== undefined);
     isChecked.value = wrong !== undefined;
     if (wrong) document.getElementById(`${id}-${wrong.field.name}`)?.focus();
     if (wrong) return;
     const changed = valuesOf(contents.filter(({ isChanged }) => isChanged));
-    isSaving.current = true;
-    refusal.value = await save(valuesOf(contents), { changed, revision });
-    isSaving.current = false;
+    const draft = { changed, revision: revisionToSave(seen, props) };
+    isSaving.value = true;
+    refusal.value = await save(valuesOf(contents), draft).catch(messageOf);
+    isSaving.value = false;
     // Whoever was told of a conflict may save again.
     begun.value = undefined;
     if (refusal.value !== undefined) return;
@@ -165,7 +173,12 @@ export function FieldForm(props: FormProps) {
             {no ?? "Cancel"}
           </button>
         )}
-        <button type="submit" class={props.isDangerous ? "danger" : "strong"} onClick={firstClick}>
+        <button
+          type="submit"
+          class={props.isDangerous ? "danger" : "strong"}
+          aria-busy={isSaving.value}
+          onClick={firstClick}
+        >
           {yes}
         </button>
       </footer>

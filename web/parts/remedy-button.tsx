@@ -1,6 +1,6 @@
 /** The button that does what the command of a finding does. */
 import type { Concern, Right } from "../../src/client/index.ts";
-import { notice } from "../acting.ts";
+import { messageOf, notice } from "../acting.ts";
 import { may, past } from "../state.ts";
 import { withCaution } from "./confirm.tsx";
 
@@ -39,7 +39,7 @@ export function RemedyButton({
       const { confirmRemedy } = await import("../pages/secondary.ts");
       await withCaution(caution, () => confirmRemedy(remedy));
     } catch (error) {
-      notice.value = { text: (error as Error).message, bad: true };
+      notice.value = { text: messageOf(error), bad: true };
     }
   };
   return (

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { nameRanges } from "../../src/base/text/numbered-names.ts";
 import type { TaskRow } from "../../src/client/index.ts";
 import type { RetryPlan } from "../../src/task/define/control.ts";
-import { act, notice, TWICE_MS } from "../acting.ts";
+import { act, messageOf, notice, TWICE_MS, waitsForForm, working } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { withoutFlags } from "../page-wording.ts";
 import { client, linkTo, may } from "../state.ts";
@@ -24,7 +24,7 @@ const justRetried = new Set<string>();
 
 /** Asks the server what an operation would do. */
 export function readPlan(operation: string, input: object): Promise<RetryPlan> {
-  return client.value.call(operation, { ...input, dryRun: true }) as Promise<RetryPlan>;
+  return working(client.value.call<RetryPlan>(operation, { ...input, dryRun: true }));
 }
 
 /** What a plan asks the user to check. */
@@ -122,6 +122,7 @@ function ResolveLink({ id }: { readonly id: string }) {
 /** Retries one task, unless it has changed since the user saw it. */
 export async function retryTask(task: Task, care: Care = {}): Promise<void> {
   const tasks = [{ id: task.id, revision: task.revision }];
+  if (waitsForForm(tasks)) return;
   try {
     const consent = !justRetried.has(task.id) && (await mayRetry(task, {}, care));
     if (!consent) return;
@@ -129,6 +130,6 @@ export async function retryTask(task: Task, care: Care = {}): Promise<void> {
     setTimeout(() => justRetried.delete(task.id), TWICE_MS);
     await act({ action: "retry", tasks, ...consent }, "retried");
   } catch (error) {
-    if (!justRetried.has(task.id)) notice.value = { text: (error as Error).message, bad: true };
+    if (!justRetried.has(task.id)) notice.value = { text: messageOf(error), bad: true };
   }
 }
