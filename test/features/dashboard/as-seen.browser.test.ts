@@ -177,6 +177,7 @@ test("a signal form keeps its signal, and that of a parent leads to the child", 
   await page.getByText("The workflow no longer waits for manager.").waitFor();
   await page.getByLabel("Value (JSON)").fill('"by this manager"');
   await button(page, "Send").click();
+  await button(page, "Send anyway").click();
   await page.getByText("Signal manager sent.").waitFor();
   await app.tasks.signal("o7/approve", "finance", "by finance");
   expect(await task.result()).toEqual(["by another manager", "by finance"]);

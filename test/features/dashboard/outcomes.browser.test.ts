@@ -195,7 +195,7 @@ test("a schedule is edited on its page, and shows its jitter and its pause", asy
   await schedules.edit("nightly", { queue: "slow" });
   await page.getByRole("link", { name: "slow" }).waitFor();
   await save();
-  await page.getByRole("alert").getByText("has changed since").waitFor();
+  await page.getByRole("alert").getByText("has changed meanwhile").waitFor();
   await save();
   await page.getByText("every 2h").waitFor();
   expect(await schedules.get("nightly")).toMatchObject({ cron: undefined, queue: "slow" });
