@@ -47,9 +47,9 @@ export function mayHaveDoneWork({
 }
 
 /**
- * Whether a cancel has ended a task while its handler still ran. Two such records say less: the call
- * of an agent is awaited by the retry, and a workflow that was ended without undos may only have
- * been waiting in memory.
+ * Whether a cancel has ended a task while its handler still ran. Two cases do not count: a retry
+ * waits for the call of an agent, and a workflow that was ended without undos may only have been
+ * waiting in memory.
  */
 export function hadNotStopped({ spec, state }: Pick<StoredTask, "spec" | "state">): boolean {
   if (state?.state !== "cancelled" || !state.cancel?.forced) return false;

@@ -16,7 +16,7 @@ function alerted(page: Page, text: string | RegExp): Promise<void> {
   return page.getByRole("alert").getByText(text).waitFor();
 }
 
-/** Lets the next request of this operation arrive, and drops its answer while its button is busy. */
+/** Lets a request of this operation arrive, and drops its answer while its button is busy. */
 async function pressAndLose(page: Page, operation: string, name: string): Promise<void> {
   const arrived = Promise.withResolvers<Route>();
   await page.route(`**/api/${operation}`, arrived.resolve, { times: 1 });
