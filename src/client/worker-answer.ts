@@ -11,6 +11,8 @@ import type { TaskState } from "../task/records/state.ts";
 export interface HeldTask {
   readonly id: string;
   readonly name: string;
+  /** What people know it by, such as the name of a job of `etask/bullmq`. */
+  readonly label?: string;
   /** When the worker took it. */
   readonly since: string | undefined;
   /** Its state as the dashboard names it. Only a `running` task uses a slot. */
@@ -57,6 +59,7 @@ export type LostWorkerRow = Arrived<LostWorkerView> & {
   readonly became: readonly {
     readonly id: string;
     readonly name: string | undefined;
+    readonly label?: string;
     readonly state: TaskState | "removed";
     /** Its state as the dashboard names it. */
     readonly shownState?: ShownState | undefined;

@@ -7,6 +7,7 @@ import { Answer, CommandTemplate, Heading, State, Table } from "../parts/basics.
 import { Ago, durationText, Since } from "../parts/time.tsx";
 import { releaseText } from "../parts/work.tsx";
 import { linkTo } from "../state.ts";
+import { nameAmong } from "../worker-names.ts";
 
 /** A worker is slow from this many times the others' running time on. */
 const SLOW = 2;
@@ -60,11 +61,6 @@ export function WorkersPage() {
   );
 }
 
-/** Without names of their own, the workers of a host are told apart by their processes. */
-function nameAmong(rows: readonly WorkerRow[], { id, name, pid }: Omit<WorkerRow, "pace">): string {
-  return rows.some((other) => other.name === name && other.id !== id) ? `${name} ${pid}` : name;
-}
-
 function WorkerTable({ rows }: { readonly rows: readonly WorkerRow[] }) {
   const byName = rows.toSorted((a, b) => (`${a.name} ${a.id}` < `${b.name} ${b.id}` ? -1 : 1));
   const withRelease = rows.some(({ release }) => release);
@@ -115,7 +111,9 @@ function RunsNow({ of: { tasks = [], running, awake = 0 } }: { readonly of: Work
   if (!first) return <span class="faint">{rest.join(", ")}</span>;
   return (
     <>
-      <a href={linkTo("task", first.id)}>{first.name}</a>{" "}
+      <a href={linkTo("task", first.id)} title={first.name}>
+        {first.label ?? first.name}
+      </a>{" "}
       <span class="faint">
         {first.since && <Since at={first.since} />}
         {rest.map((text) => `, ${text}`)}
@@ -191,9 +189,9 @@ function LostWorkers({ rows }: { readonly rows: readonly LostWorkerRow[] }) {
 function Became({ of: { became, count } }: { readonly of: LostWorkerRow }) {
   return (
     <span class="became">
-      {became.map(({ id, name, state, shownState = state }) => (
+      {became.map(({ id, name, label, state, shownState = state }) => (
         <span key={id}>
-          <a href={linkTo("task", id)}>{name ?? id}</a> <State of={shownState} />
+          <a href={linkTo("task", id)}>{label ?? name ?? id}</a> <State of={shownState} />
         </span>
       ))}
       {count > became.length && <span class="faint">{count - became.length} more</span>}
@@ -204,11 +202,13 @@ function Became({ of: { became, count } }: { readonly of: LostWorkerRow }) {
 /** One worker, by its id: what it runs, and how it does beside the others. */
 export function WorkerPage({ id }: { readonly id: string }) {
   const workers = useAnswer("workers", { nodes: false });
-  const live = workers.answer?.rows.find((row) => row.id === id);
+  const { rows = [] } = workers.answer ?? {};
+  const live = rows.find((row) => row.id === id);
   const lost = workers.answer?.lost?.find((row) => row.id === id);
+  const name = live ? nameAmong(rows, live) : lost?.name;
   return (
     <>
-      <Heading>Worker {live?.name ?? lost?.name ?? id.replace(/\.[0-9a-f]{16}$/, "")}</Heading>
+      <Heading>Worker {name ?? id.replace(/\.[0-9a-f]{16}$/, "")}</Heading>
       <Answer of={workers}>
         {() => (live ? <LiveWorker of={live} /> : <GoneWorker of={lost} />)}
       </Answer>
@@ -274,10 +274,12 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
         <>
           <h2>Current tasks</h2>
           <Table label="Current tasks" head={["Task", "State", "For", "Id"]}>
-            {tasks.map(({ id, name, since, shownState }) => (
+            {tasks.map(({ id, name, label, since, shownState }) => (
               <tr key={id}>
                 <th scope="row">
-                  <a href={linkTo("task", id)}>{name}</a>
+                  <a href={linkTo("task", id)} title={name}>
+                    {label ?? name}
+                  </a>
                 </th>
                 <td>
                   <State of={shownState ?? "removed"} />

@@ -12,12 +12,14 @@ import type { HeldTask, LostWorkerRow } from "../../client/worker-answer.ts";
 import type { LostWorkerView, Store } from "../../index.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
+import { labelPart } from "../../task/read/label.ts";
 import { readEachWorker } from "../../task/read/read-statistics.ts";
 import { shownStateOf } from "../../task/read/summary.ts";
-import { readTask } from "../../task/read/task-reader.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { slotsInUse } from "../slots.ts";
 import { paceOf } from "../worker-pace.ts";
-import { asSent, momentOf, type View } from "./view.ts";
+import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
 
 const STATISTICS_MINUTES = 15;
 /** Most running tasks that are listed for each worker. */
@@ -38,7 +40,7 @@ export const WORKERS: View = {
     const rows = await readBounded(store, liveWorkers, async (worker, store) => {
       const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
       const runningTasks = running.tasks.filter((task) => task.worker === worker.id);
-      const tasks = await longestRunning(store, runningTasks);
+      const tasks = await longestRunning(store, deps, runningTasks);
       // The tasks are newer than the worker's own count.
       const waiting = tasks.filter(({ shownState }) => shownState === "in progress").length;
       const awake = Math.min(worker.running, Math.max(worker.awake ?? 0, waiting));
@@ -57,7 +59,7 @@ export const WORKERS: View = {
     return {
       rows: asSent(rows),
       lost: await readBounded(store, lost.slice(0, LOST_MAX), (each, store) =>
-        withTaskStates(store, each),
+        withTaskStates(store, deps, each),
       ),
       agents,
       nodes: withNodes ? asSent(await listNodes(store)) : [],
@@ -69,6 +71,7 @@ export const WORKERS: View = {
 /** A worker's longest-running tasks with their names, so that a task that hangs is shown. */
 function longestRunning(
   store: Store,
+  deps: ViewDeps,
   runningTasks: readonly { readonly id: string; readonly takenAt: Date | undefined }[],
 ): Promise<readonly HeldTask[]> {
   const timeOf = ({ takenAt }: { readonly takenAt: Date | undefined }) => takenAt?.getTime() ?? 0;
@@ -76,16 +79,27 @@ function longestRunning(
   return readBounded(store, first, async ({ id, takenAt }, store) => {
     const task = await readTask(store, id);
     const shownState = task && shownStateOf(task);
-    return { id, name: task?.spec.name ?? id, since: takenAt?.toISOString(), shownState };
+    const name = task?.spec.name ?? id;
+    return { id, name, ...shownLabel(task, deps), since: takenAt?.toISOString(), shownState };
   });
 }
 
-async function withTaskStates(store: Store, worker: LostWorkerView): Promise<LostWorkerRow> {
+async function withTaskStates(
+  store: Store,
+  deps: ViewDeps,
+  worker: LostWorkerView,
+): Promise<LostWorkerRow> {
   const ids = worker.tasks.slice(0, LOST_TASKS_MAX);
   const became = await readBounded(store, ids, async (id, store) => {
     const task = await readTask(store, id);
     const state = task ? (task.state?.state ?? "pending") : ("removed" as const);
-    return { id, name: task?.spec.name, state, shownState: task && shownStateOf(task) };
+    const shownState = task && shownStateOf(task);
+    return { id, name: task?.spec.name, ...shownLabel(task, deps), state, shownState };
   });
   return { ...asSent(worker), became };
+}
+
+/** The field `label`, as this user may see it. */
+function shownLabel(task: StoredTask | undefined, { redact }: ViewDeps) {
+  return task?.spec.labelField ? labelPart(redact(viewOf(task))) : {};
 }
