@@ -15,7 +15,6 @@ import { requireInteger, requireKnownKeys } from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
 import type { IfRevision } from "../task/changes/if-revision.ts";
 import { limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
-import { keyText } from "../task/keys/key-text.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
@@ -25,6 +24,7 @@ import {
   type LimitChange,
   LimitNotFoundError,
   readLimit,
+  requireKeyed,
   requireKind,
 } from "./limits/limit-settings.ts";
 import { type LimitDetail, type LimitView, viewLimit, viewLimits } from "./limits/limit-view.ts";
@@ -38,6 +38,12 @@ const KEYS_MAX = 1_000;
 export interface LimitListOptions extends AtOption {
   readonly limit?: number;
   readonly cursor?: string;
+}
+
+/** Options of `app.limits.get`. */
+export interface GetLimitOptions extends AtOption {
+  /** `perKey` then has this key, even if it is idle, followed by the keys that contain it. */
+  readonly key?: string | undefined;
 }
 
 /** The new number of a limit; one of the four, as in the definition of a task. */
@@ -94,10 +100,10 @@ export class Limits {
    *
    * @throws LimitNotFoundError (`LIMIT_NOT_FOUND`) when no app has declared it.
    */
-  async get(limit: string, options: AtOption = {}): Promise<LimitDetail> {
-    const { at } = checkedOptions("get", options, ["at"]);
+  async get(limit: string, options: GetLimitOptions = {}): Promise<LimitDetail> {
+    const { at, key } = checkedOptions("get", options, ["at", "key"]);
     const store = storeAsOf(this.#store, this.#runtime.clock, at);
-    const found = await viewLimit(store, requireName(limit), this.#runtime.clock.now());
+    const found = await viewLimit(store, requireName(limit), this.#runtime.clock.now(), key);
     if (!found) throw notFound(limit);
     return found;
   }
@@ -225,13 +231,6 @@ function notFound(limit: string): LimitNotFoundError {
   return new LimitNotFoundError(
     `There is no limit ${limit}. An app stores its limits when it opens. To see them, run: ` +
       "etask limits list",
-  );
-}
-
-function requireKeyed(limit: string, key: string, { keyed }: LimitSettings): void {
-  if (keyed) return;
-  throw new InvalidOptionsError(
-    `The limit ${limit} counts all tasks together, so it has no key ${keyText(key)}; omit key.`,
   );
 }
 

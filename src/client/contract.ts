@@ -236,7 +236,7 @@ export interface LimitList extends ShownMoment {
 export interface LimitAnswer extends ShownMoment {
   readonly limit: Arrived<LimitDetail>;
   /** The 10 tasks that have waited for it longest, and why the first of them does not start. */
-  readonly first?: readonly Arrived<LimitWaiter>[];
+  readonly first?: readonly (Arrived<LimitWaiter> & { readonly label?: string | undefined })[];
   readonly reason?: Arrived<WhyReason> | undefined;
   /** How long such tasks ran on average in the last 15 minutes, in milliseconds. */
   readonly runMs?: number | undefined;

@@ -94,7 +94,10 @@ export interface DashboardAnswers {
   readonly queues: readonly [query: AtQuery, answer: QueueList];
   readonly purge: readonly [query: AtQuery & { readonly name: string }, answer: PurgeCount];
   readonly limits: readonly [query: AtQuery, answer: LimitList];
-  readonly limit: readonly [query: AtQuery & { readonly name: string }, answer: LimitAnswer];
+  readonly limit: readonly [
+    query: AtQuery & { readonly name: string; readonly key?: string | undefined },
+    answer: LimitAnswer,
+  ];
   readonly schedules: readonly [query: AtQuery, answer: ScheduleList];
   readonly schedule: readonly [query: AtQuery & { readonly name: string }, answer: ScheduleAnswer];
   readonly workers: readonly [query: AtQuery & { readonly nodes?: boolean }, answer: WorkerList];

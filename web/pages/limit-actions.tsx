@@ -28,10 +28,12 @@ export function LimitActions(subject: Subject) {
   const { limit } = of;
   const key = row?.key;
   const what = key === undefined ? limit : `${limit} for ${key}`;
+  const isForAll = of.keyed && !row;
+  const scope = isForAll ? `${limit} for all keys` : what;
   const paused = row ? row.paused : of.paused.find((each) => each.key === undefined);
   const pause = () =>
     confirmWith({
-      title: `Pause ${what}?`,
+      title: `Pause ${scope}?`,
       text: "Tasks with this limit will not start while it is paused. Running tasks continue.",
       yes: "Pause",
       fields: [
@@ -52,10 +54,10 @@ export function LimitActions(subject: Subject) {
         <button
           type="button"
           class={look}
-          aria-label={`Set ${what}`}
+          aria-label={isForAll ? `Set for all keys of ${limit}` : `Set ${what}`}
           onClick={() => setSetting(true)}
         >
-          Set
+          {isForAll ? "Set for all keys" : "Set"}
         </button>
       )}
       {may("pause") &&
@@ -77,7 +79,7 @@ export function LimitActions(subject: Subject) {
           />
         ))}
       {isSetting && (
-        <Modal title={`Set ${what}`} close={() => setSetting(false)}>
+        <Modal title={`Set ${scope}`} close={() => setSetting(false)}>
           {(close) => <SetLimit {...subject} close={close} />}
         </Modal>
       )}
@@ -115,17 +117,21 @@ function SetLimit({ of, row, close }: Subject & { readonly close: () => void }) 
     return refusal;
   };
   const waiting = row ? row.waiting : mostWaiting(of);
+  const reach =
+    of.keyed && !row
+      ? "This changes every key that has no override. To change one, find it under Keys. "
+      : "";
   return (
     <FieldForm fields={fields} yes="Set" save={save} cancel={close}>
       {({ [kind]: number, per }) => {
         const next = { kind, budget, count: Number(number), perMs: Number(per), waiting };
         const takes = timeText(next);
-        if (!takes) return "Running tasks are not affected.";
+        if (!takes) return `${reach}Running tasks are not affected.`;
         const whose = of.keyed && !row ? " of the busiest key" : "";
         const now = timeText({ kind, count, perMs, waiting });
         const before =
           now === takes ? "" : `, instead of ${now} with ${allowsText({ ...of, count, perMs })}`;
-        return `Starting the ${tasksText(waiting)}${whose} now waiting takes at least ${takes}${before}.`;
+        return `${reach}Starting the ${tasksText(waiting)}${whose} now waiting takes at least ${takes}${before}.`;
       }}
     </FieldForm>
   );

@@ -2,10 +2,11 @@ import type { LimitAnswer, LimitList } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, Heading, Table } from "../parts/basics.tsx";
+import { Field } from "../parts/filters.tsx";
 import { Numbers } from "../parts/numbers.tsx";
 import { useStill } from "../parts/still.tsx";
 import { Ago, durationText, Since } from "../parts/time.tsx";
-import { linkTo, past } from "../state.ts";
+import { linkTo, past, route } from "../state.ts";
 import { LimitActions } from "./limit-actions.tsx";
 import { type Allowed, allowsText, mostWaiting, tasksText, timeText } from "./limit-text.ts";
 
@@ -121,10 +122,8 @@ function unlisted(limit: Detail, key = ""): Key {
 }
 
 function LimitFacts({ of: { limit: of, first = [], reason } }: { readonly of: LimitAnswer }) {
-  const { perKey, moreKeys, waiting } = of;
+  const { perKey, waiting } = of;
   const paused = of.paused.find(({ key }) => key === undefined);
-  const keys = perKey.filter(({ key }) => key !== undefined);
-  const { standing } = useStill(`${of.limit} ${past.value}`, keys, ({ key = "" }) => key);
   const whole = perKey.find(({ key }) => key === undefined);
   const [oldest] = first;
   const takes = timeText({ ...of, waiting: mostWaiting(of) });
@@ -166,28 +165,54 @@ function LimitFacts({ of: { limit: of, first = [], reason } }: { readonly of: Li
           In use by <Holders of={whole} />
         </p>
       )}
-      {first.length > 0 && <Waiters of={first} total={waiting} />}
-      {standing.length > 0 && (
-        <>
-          <h2>Keys</h2>
-          <Table
-            label="Keys"
-            head={["Key", "Allows", "In use", "Waiting", "State", "Change", "In use by"]}
-          >
-            {standing.map(({ item, isGone }) => (
-              <KeyRow
-                key={item.key}
-                of={of}
-                row={isGone ? unlisted(of, item.key) : item}
-                isUnknown={isGone && moreKeys}
-              />
-            ))}
-          </Table>
-        </>
+      {first.length > 0 && <Waiters of={first} total={waiting} isKeyed={of.keyed} />}
+      {of.keyed && <Keys of={of} />}
+    </>
+  );
+}
+
+/** The busiest keys, or those that the user looks for. */
+function Keys({ of }: { readonly of: Detail }) {
+  const wanted = route.value.query.get("key");
+  return (
+    <>
+      <h2>Keys</h2>
+      <form class="filters" onSubmit={(event) => event.preventDefault()}>
+        <Field name="key" label="Find a key" />
+      </form>
+      {wanted ? <FoundKeys name={of.limit} wanted={wanted} /> : <KeyTable of={of} />}
+    </>
+  );
+}
+
+function FoundKeys({ name, wanted }: { readonly name: string; readonly wanted: string }) {
+  const found = useAnswer("limit", { name, key: wanted });
+  return <Answer of={found}>{({ limit }) => <KeyTable of={limit} wanted={wanted} />}</Answer>;
+}
+
+function KeyTable({ of, wanted }: { readonly of: Detail; readonly wanted?: string }) {
+  const { perKey, moreKeys } = of;
+  const keys = perKey.filter(({ key }) => key !== undefined);
+  const { standing } = useStill(`${of.limit} ${past.value} ${wanted}`, keys, ({ key = "" }) => key);
+  if (standing.length === 0) return <p class="faint">No key is in use.</p>;
+  return (
+    <>
+      {moreKeys && (
+        <p class="faint">There are more keys. The busiest are shown; find another by its name.</p>
       )}
-      {of.keyed && moreKeys && (
-        <p class="faint">There are more keys. The busiest are shown first.</p>
-      )}
+      <Table
+        label="Keys"
+        head={["Key", "Allows", "In use", "Waiting", "State", "Change", "In use by"]}
+      >
+        {standing.map(({ item, isGone }) => (
+          <KeyRow
+            key={item.key}
+            of={of}
+            row={isGone ? unlisted(of, item.key) : item}
+            isUnknown={isGone && moreKeys}
+          />
+        ))}
+      </Table>
     </>
   );
 }
@@ -196,11 +221,12 @@ function LimitFacts({ of: { limit: of, first = [], reason } }: { readonly of: Li
 function Waiters({
   of,
   total,
+  isKeyed,
 }: {
   readonly of: Required<LimitAnswer>["first"];
   readonly total: number;
+  readonly isKeyed: boolean;
 }) {
-  const isKeyed = of.some(({ key }) => key !== undefined);
   return (
     <>
       <h2>{total > of.length ? `First ${of.length} waiting tasks` : "Waiting tasks"}</h2>
@@ -208,10 +234,12 @@ function Waiters({
         label="Waiting tasks"
         head={["Task", "Waiting for", ...(isKeyed ? ["Key"] : []), "Queue", "Id"]}
       >
-        {of.map(({ id, name, queue, key, since }) => (
+        {of.map(({ id, name, label, queue, key, since }) => (
           <tr key={id}>
             <th scope="row">
-              <a href={linkTo("task", id)}>{name}</a>
+              <a href={linkTo("task", id)} title={name}>
+                {label ?? name}
+              </a>
             </th>
             <td>
               <Since at={since} />

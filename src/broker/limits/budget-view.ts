@@ -4,8 +4,9 @@
  */
 
 import { PageReader } from "../../store/page-reader.ts";
+import { afterKey } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
-import { budgetRange } from "../../task/keys/limit-keys.ts";
+import { budgetKey, budgetRange, semaphoreOf } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeBudget } from "../../task/records/budget-record.ts";
 import { type LimitSettings, numberFor } from "../../task/records/limit-record.ts";
@@ -23,18 +24,21 @@ interface BudgetUsage {
   readonly usedExact: boolean;
 }
 
-/** Reads what the keys of a budget have used at `now`. */
+/** Reads what the keys of a budget have used at `now`; with `only`, that one stored key. */
 export async function readBudgets(
   store: Store,
   name: string,
   settings: LimitSettings | undefined,
   now: number,
+  only?: string,
 ): Promise<BudgetUsage> {
-  const range = budgetRange(name);
+  const all = budgetRange(name);
+  const start = budgetKey(semaphoreOf({ name, key: only }));
+  const range = only === undefined ? all : { start, end: afterKey(start) };
   const { entries, more } = await new PageReader(store).range(range, { limit: KEYS_MAX });
   const byKey = new Map<string, Budget>();
   for (const entry of entries) {
-    const key = entry.key.slice(range.start.length);
+    const key = entry.key.slice(all.start.length);
     const record = readOr(entry, decodeBudget);
     if (!record) continue;
     const { count = Number.POSITIVE_INFINITY, perMs = record.perMs } =

@@ -1,11 +1,12 @@
 /** Reads the settings of limits, and changes them by compare-and-swap. */
-import { EtaskError } from "../../base/errors.ts";
+import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { commitOnce } from "../../task/changes/earlier-copy.ts";
 import { type IfRevision, requireUnchanged } from "../../task/changes/if-revision.ts";
+import { keyText } from "../../task/keys/key-text.ts";
 import { heartbeatKey } from "../../task/keys/keyspace.ts";
 import { limitSettingsKey, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -96,5 +97,13 @@ export function requireKind(name: string, kind: LimitKind, stored: LimitSettings
   throw new LimitConflictError(
     `The limit ${name} is of type "${stored.kind}", not "${kind}". Change the type in the ` +
       "task definitions. Nothing was written.",
+  );
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if the limit has no keys. */
+export function requireKeyed(limit: string, key: string, { keyed }: LimitSettings): void {
+  if (keyed) return;
+  throw new InvalidOptionsError(
+    `The limit ${limit} counts all tasks together, so it has no key ${keyText(key)}; omit key.`,
   );
 }

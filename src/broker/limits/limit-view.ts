@@ -35,7 +35,7 @@ import {
 } from "../../task/records/limit-record.ts";
 import { capacityTimes, readBudgets } from "./budget-view.ts";
 import { lentTo } from "./lent-to.ts";
-import { readLimit } from "./limit-settings.ts";
+import { readLimit, requireKeyed } from "./limit-settings.ts";
 import { listSubqueueSets, sampleSets, setsWithLimit } from "./subqueue-sample.ts";
 
 export { numberText } from "../../task/define/limit-options.ts";
@@ -128,15 +128,21 @@ export async function viewLimits(
   return { items: views.flat(), cursor: last && nameOfKey(last.key), revision: page.revision };
 }
 
-/** One limit with the holders of its permits; `undefined` if no app has declared it. */
+/**
+ * One limit with the holders of its permits; `undefined` if no app has declared it. With `key`,
+ * `perKey` has that key, even if it is idle, followed by the keys that contain it.
+ */
 export async function viewLimit(
   store: Store,
   name: string,
   now: number,
+  key?: string,
 ): Promise<LimitDetail | undefined> {
+  const wanted = key === undefined ? undefined : storedLimitKey("key", key);
   const { settings: stored, revision } = await readLimit(store, name);
   if (!stored) return undefined;
   const settings = asShown(stored);
+  if (wanted !== undefined) requireKeyed(name, wanted, settings);
   const { permits, complete: hasAllPermits } = await readPermits(store, name, settings, now);
   const waiting = await readWaitingByKey(store, name);
   const holders = await readHolders(store, name, permits);
@@ -144,11 +150,14 @@ export async function viewLimit(
   for (const [key, { used }] of budgets?.byKey ?? []) {
     if (used > 0) holders.set(key, { used, tasks: [] });
   }
+  // It may not be among the first permits or budgets.
+  if (wanted !== undefined) holders.set(wanted, await readKey(store, name, settings, now, wanted));
   const ofPermits = hasAllPermits ? { used: permits.length, usedExact: true } : undefined;
   const { used, usedExact } = budgets || ofPermits || (await readUsage(store, name, settings, now));
   const counts = { used, usedExact, waiting: waiting.total, revision };
   const view = summaryOf(name, settings, now, counts);
-  const perKey = keyViews(settings, view.paused, holders, waiting.byKey);
+  const allKeys = keyViews(settings, view.paused, holders, waiting.byKey);
+  const perKey = wanted === undefined ? allKeys : keysContaining(allKeys, keyText(wanted));
   const mayBeAtNodes = !hasAllPermits || permits.some(isHeldForNode);
   const nodePermits = mayBeAtNodes ? await listNodePermits(store) : [];
   const nodes = nodePermits.filter(({ limit }) => limit === name);
@@ -223,6 +232,13 @@ function keyViews(
     };
   });
   return views.sort((a, b) => b.waiting - a.waiting || b.used - a.used);
+}
+
+/** The keys that contain a text, in upper or lower case. The one that equals it comes first. */
+function keysContaining(views: readonly LimitKeyView[], text: string): LimitKeyView[] {
+  return views
+    .filter(({ key }) => key?.toLowerCase().includes(text.toLowerCase()))
+    .sort((a, b) => Number(b.key === text) - Number(a.key === text));
 }
 
 /** A stored key as users write it. In the store, "" stands for no key. */
@@ -308,14 +324,30 @@ async function readHolders(store: Store, name: string, permits: readonly KeyedPe
   return byKey;
 }
 
-/** The permits that count now, out of the first 1,000. */
+/** The holders of one stored key. */
+async function readKey(
+  store: Store,
+  name: string,
+  settings: LimitSettings,
+  now: number,
+  key: string,
+): Promise<Holders> {
+  if (settings.budget) {
+    return { used: (await readBudgets(store, name, settings, now, key)).used, tasks: [] };
+  }
+  const { permits } = await readPermits(store, name, settings, now, key);
+  return (await readHolders(store, name, permits)).get(key) ?? { used: 0, tasks: [] };
+}
+
+/** The permits that count now, out of the first 1,000; with `only`, those of one stored key. */
 async function readPermits(
   store: Store,
   name: string,
   { kind, budget, perMs: perMsNow }: LimitSettings,
   now: number,
+  only?: string,
 ): Promise<{ readonly permits: readonly KeyedPermit[]; readonly complete: boolean }> {
-  const range = permitRange({ name });
+  const range = permitRange({ name, key: only });
   const { entries, more } = await new PageReader(store).range(range, { limit: PERMITS_MAX });
   const permits = entries.flatMap((entry) => {
     const { key } = parsePermitKey(entry.key) ?? {};

@@ -36,7 +36,7 @@ export function addLimits(program: Command, cli: Cli): void {
     .addHelpText("after", EXAMPLES);
   addOperations(limits, cli, {
     list: { examples: [""], render: printLimits },
-    get: { examples: ["stripe"], render: printLimit },
+    get: { examples: ["stripe", "report --key acme"], render: printLimit },
     set: {
       notes: SET_NOTES,
       examples: [
@@ -108,7 +108,9 @@ function printLimit({ output, clock }: Cli, view: LimitDetail): void {
   output.facts(facts, 10);
   output.table(["KEY", "ALLOWS", "IN USE", "WAITING", "PAUSED", "TASKS"], keyRows(view, now));
   for (const permit of view.nodes ?? []) output.line(nodePermitText(permit));
-  if (view.moreKeys) output.note("Not all keys are shown.");
+  if (view.moreKeys) {
+    output.note(`Not all keys are shown. To find one: etask limits get ${view.limit} --key KEY`);
+  }
 }
 
 function keyRows({ kind, perKey }: LimitDetail, now: number): string[][] {

@@ -6,7 +6,10 @@
 import { viewLimit, viewLimits } from "../../broker/limits/limit-view.ts";
 import { whyLimit } from "../../broker/why/why-limit.ts";
 import type { LimitAnswer, LimitList } from "../../client/contract.ts";
+import { readLabels } from "../../task/read/label.ts";
 import { readMinutes } from "../../task/read/read-statistics.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { NotFound } from "../refusal.ts";
 import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
 
@@ -27,18 +30,22 @@ export const LIMITS: View = {
   },
 };
 
-/** `GET api/limit?name=` */
+/** `GET api/limit?name=&key=` */
 export const LIMIT: View = {
   right: "read",
   read: async (deps) => {
     const { store, now, query } = deps;
     const name = query.get("name") ?? "";
-    const found = await viewLimit(store, name, now);
+    const found = await viewLimit(store, name, now, query.get("key") || undefined);
     if (!found) throw new NotFound(`There is no limit ${name}.`);
     const { first, reason } = await whyLimit(store, now, name);
+    const labels = await readLabels(first, async (id) => {
+      const task = await readTask(store, id);
+      return task && deps.redact(viewOf(task));
+    });
     return {
       limit: asSent(found),
-      first: asSent(first),
+      first: first.map((task) => ({ ...asSent(task), label: labels.get(task.id) })),
       reason,
       runMs: await meanRunMs(deps, new Set(first.map((task) => task.name))),
       ...momentOf(deps),

@@ -1,6 +1,13 @@
 /** A job is shown by its name, to those who may see its data. */
 import { expect, test } from "vitest";
-import type { ErrorList, TaskAnswer, TaskList } from "../../../src/client/index.ts";
+import { Queue, Worker } from "../../../src/bullmq/index.ts";
+import type {
+  ErrorList,
+  LimitAnswer,
+  TaskAnswer,
+  TaskList,
+  WorkerList,
+} from "../../../src/client/index.ts";
 import { encrypt } from "../../../src/codec/index.ts";
 import type { Redact } from "../../../src/dashboard/redaction.ts";
 import { ViewCache } from "../../../src/dashboard/view-cache.ts";
@@ -40,7 +47,7 @@ async function failedShop(name: string, ...options: Parameters<typeof openShop>)
       ? []
       : (await read<ErrorList>("errors", reader)).groups.map(({ label }) => label)),
   ];
-  return { ...shop, id, labels };
+  return { ...shop, id, labels, read };
 }
 
 test("bullmq: lists, why and one group of errors show the name, as redact leaves it", async () => {
@@ -75,4 +82,25 @@ test("bullmq: a process without the key shows no name", async () => {
   const { world, labels } = await failedShop("reset-ada", false, CODEC);
   expect(await labels()).toEqual(["reset-ada", "reset-ada", "reset-ada"]);
   expect(await labels({ app: await world.app([]) })).toEqual([undefined, undefined, undefined]);
+});
+
+test("bullmq: workers and limits show the name, to those who may see it", async () => {
+  const { world, read } = await failedShop("failed");
+  const end = Promise.withResolvers<void>();
+  const reports = new Queue("reports", { app: await world.app([]) });
+  const limiter = { max: 1, duration: 3_600_000 };
+  const worker = new Worker("reports", () => end.promise, { app: await world.app([]), limiter });
+  await world.drive(worker.waitUntilReady());
+  await world.drive(reports.addBulk(["daily", "weekly"].map((name) => ({ name, data: {} }))));
+  await world.clock.advance("5s");
+  const labels = async (payloads: boolean) => {
+    const { rows } = await read<WorkerList>("workers", { payloads });
+    const { first = [] } = await read<LimitAnswer>("limit?name=bull-reports", { payloads });
+    return [...rows.flatMap(({ tasks = [] }) => tasks), ...first].map(({ label }) => label);
+  };
+  const [shown, hidden] = [await labels(true), await labels(false)];
+  end.resolve();
+  await world.drive(Promise.all([worker.close(), reports.close()]));
+  expect(shown).toEqual(["daily", "weekly"]);
+  expect(hidden).toEqual([undefined, undefined]);
 });

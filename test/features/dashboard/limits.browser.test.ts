@@ -67,8 +67,15 @@ describe("limits", () => {
     const { page } = watched;
     await page.getByText(/of which 60000 is used, and this task costs 60000/).waitFor();
     await page.getByRole("row", { name: /^acme a cost of 90,000 in 1h 60,000 1 / }).waitFor();
-    await page.getByRole("button", { name: "Set llm", exact: true }).click();
     const dialog = page.getByRole("dialog");
+    await page.getByLabel("Find a key").fill("globex");
+    await page.getByLabel("Find a key").press("Enter");
+    await page.getByRole("button", { name: "Set llm for globex" }).click();
+    await dialog.getByLabel("Total cost").fill("70000");
+    await dialog.getByRole("button", { name: "Set" }).click();
+    await page.getByRole("row", { name: /^globex a cost of 70,000 in 1h \(override\)/ }).waitFor();
+    await page.getByRole("button", { name: "Set for all keys" }).click();
+    await dialog.getByText("This changes every key that has no override.").waitFor();
     await dialog.getByLabel("Total cost").fill("120000");
     await dialog.getByRole("button", { name: "Set" }).click();
     await second.result();

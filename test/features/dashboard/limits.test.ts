@@ -38,3 +38,28 @@ test("dashboard: limits are shown and changed, as they are and as they were", as
   await expect(client.get("limit", { name: "none" })).rejects.toMatchObject({ status: 404 });
   await expect(client.act({ ...pause, limit: "none" })).rejects.toMatchObject({ status: 404 });
 });
+
+test("dashboard: any key of a limit is found, also beyond the busiest and if it is idle", async () => {
+  const limit = { key: (of: string) => of, running: 2 };
+  const report = defineTask<string>({ name: "report", limit, run: () => {} });
+  const plain = defineTask({ name: "plain", limit: { running: 2 }, run: () => {} });
+  await using served = await serveDashboard([report, plain]);
+  const client = createClient({ url: served.url });
+  const busy = Array.from({ length: 100 }, (_, n) => `c${n}`);
+  await report.delayMany([...busy, ...busy, "Zoë & Co", "Zoë & Co 2", "Zoë & Co 2"]);
+  const find = async (key?: string) => {
+    const { perKey } = (await client.get("limit", { name: "report", key })).limit;
+    return perKey.map(({ key, count, waiting }) => [key, count, waiting]);
+  };
+  expect((await find()).flat()).not.toContain("Zoë & Co");
+  expect(await find("Zoë & Co")).toEqual([
+    ["Zoë & Co", 2, 1],
+    ["Zoë & Co 2", 2, 2],
+  ]);
+  expect(await find("idle")).toEqual([["idle", 2, 0]]);
+  expect(await client.call("limits.get", { name: "report", key: "c99" })).toMatchObject({
+    perKey: [{ key: "c99", waiting: 2 }],
+    moreKeys: false,
+  });
+  await expect(served.app.limits.get("plain", { key: "a" })).rejects.toThrow("has no key a");
+});
