@@ -58,11 +58,18 @@ function factsOf(schedule: ScheduleView): Facts {
     declared: declared && `by the app ${declared.app}, version ${declared.version}`,
     paused: paused && pauseText(paused),
     stopped: declared?.stopped ? "no running worker declares it" : undefined,
-    "next run": timeText(schedule.nextRun),
+    "next run": timeText(schedule.nextRun) ?? endedText(schedule),
     fired: String(schedule.fired),
     skipped: String(schedule.skipped),
     waiting: buffered.length === 0 ? undefined : buffered.map(timeText).join(" "),
   };
+}
+
+/** Why a schedule has no next run, unless a pause or a stop says so. */
+function endedText({ paused, declared, at, end }: ScheduleView): string | undefined {
+  if (paused || declared?.stopped) return undefined;
+  if (at) return "none: it runs only once";
+  return end ? "none: no more run is due before its end" : "none";
 }
 
 function pauseText(paused: NonNullable<ScheduleView["paused"]>): string {

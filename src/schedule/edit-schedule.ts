@@ -18,7 +18,7 @@ import { OPTION_TABLE } from "../task/define/enqueue-options.ts";
 import { changedRetry } from "../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireExpiryAfterJitter, resolveSchedule, TIMING_OPTIONS } from "./resolve-schedule.ts";
-import type { ScheduleEdit, ScheduleOptions, ScheduleSettings } from "./schedule-options.ts";
+import type { ScheduleEdit, ScheduleOptions } from "./schedule-options.ts";
 import { claimOfRuns, type DefinitionRecord } from "./schedule-record.ts";
 import type { TimingRecord } from "./timing.ts";
 
@@ -78,9 +78,12 @@ export async function editedDefinition(
   if (stored.task === CANVAS && taskOptionName)
     throw needsReplace(taskOptionName, "it runs a canvas");
   if ("input" in changes) requireDecoded(stored);
+  const { start, end, ...others } = { ...changes, ...timingAfter(stored.rhythm, changes) };
   const options = {
-    ...changes,
-    ...timingAfter(stored.rhythm, changes),
+    ...others,
+    // `null` removes a bound.
+    start: start ?? undefined,
+    end: end ?? undefined,
     ...(changes.retry && { retry: retryAfter(stored, changes.retry) }),
     task: stored.task,
   } as ScheduleOptions<never>;
@@ -114,7 +117,7 @@ function requireDecoded({ input }: DefinitionRecord): void {
  * Merges the stored timing with the changes, as options. Between `cron` and `every`, `start` and
  * `end` stay. `timeZone` and `dst` stay only from `cron` to `cron`. To or from `at`, nothing stays.
  */
-function timingAfter(stored: TimingRecord, changes: ScheduleEdit): ScheduleSettings {
+function timingAfter(stored: TimingRecord, changes: ScheduleEdit): ScheduleEdit {
   const setsKind = "cron" in changes || "every" in changes || "at" in changes;
   if ("at" in changes) return changes;
   if ("at" in stored) return setsKind ? changes : { at: new Date(stored.at), ...changes };

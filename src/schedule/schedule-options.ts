@@ -65,7 +65,7 @@ export type ScheduleOptions<In = unknown> = ScheduleSettings & ScheduledCall<In>
 
 /** The fields of a schedule that `schedules.edit` can change. */
 export interface ScheduleEdit
-  extends Omit<ScheduleSettings, keyof ScheduledTaskOptions>,
+  extends Omit<ScheduleSettings, keyof ScheduledTaskOptions | "start" | "end">,
     Pick<
       ScheduledTaskOptions,
       | "queue"
@@ -78,4 +78,8 @@ export interface ScheduleEdit
       | "expiresIn"
     > {
   readonly input?: unknown;
+  /** No run before this time. `null` removes it. */
+  readonly start?: Instant | null;
+  /** No run after this time. `null` removes it. */
+  readonly end?: Instant | null;
 }

@@ -119,6 +119,11 @@ export function claimOfRuns(claims: Pick<DefinitionRecord, ClaimKind>): Resolved
   return debounce && { kind: "debounce", ...debounce };
 }
 
+/** Whether a schedule is a scheduler of `etask/bullmq`; `bullmq/names.ts` gives it its name. */
+export function isJobScheduler(name: string, { task, ownWorker }: DefinitionRecord): boolean {
+  return ownWorker !== undefined && name.startsWith(`${task}.`);
+}
+
 /**
  * Returns the settings that each run inherits, by leaving out the schedule's own fields.
  *

@@ -21,7 +21,7 @@ import type { StoredSchedule } from "./change-schedule.ts";
 import type { DstRecord } from "./cron-ticks.ts";
 import type { Standing } from "./dropped-schedules.ts";
 import type { RunNow } from "./runs.ts";
-import type { Overlap } from "./schedule-record.ts";
+import { isJobScheduler, type Overlap } from "./schedule-record.ts";
 
 /** A schedule as the API returns it. Durations are in milliseconds. */
 export interface ScheduleView extends SettingsView {
@@ -66,6 +66,8 @@ export interface ScheduleView extends SettingsView {
   readonly buffered: readonly Date[];
   /** The app that declared it, and the version that it gave. */
   readonly declared: DeclaredView | undefined;
+  /** Set for a scheduler of `etask/bullmq`, which only the application's code can change. */
+  readonly jobScheduler?: true;
   readonly createdAt: Date;
   readonly updatedAt: Date;
   readonly revision: Revision;
@@ -142,6 +144,7 @@ export function scheduleView(
       droppedAt: standing === "wanted" ? undefined : dateOf(declared.droppedAt),
       stopped,
     },
+    ...(isJobScheduler(name, definition) && { jobScheduler: true }),
     createdAt: new Date(record.createdAt),
     updatedAt: new Date(record.updatedAt),
     revision,

@@ -37,8 +37,16 @@ interface Subject {
 
 /** Lets the user change a schedule, or says where that is done. */
 export function ScheduleEdit(subject: Subject) {
-  const { name, declared } = subject.of;
+  const { name, declared, jobScheduler } = subject.of;
   if (past.value !== undefined) return null;
+  if (jobScheduler) {
+    return (
+      <p class="note">
+        This is a scheduler of <code>etask/bullmq</code>. Change it in the code: at its{" "}
+        <code>upsertJobScheduler</code>, or its <code>add</code> with <code>repeat</code>.
+      </p>
+    );
+  }
   if (!declared) return may("schedules") ? <EditForm {...subject} /> : null;
   return (
     <p class="note">
@@ -61,8 +69,14 @@ function EditForm({ of: schedule, inputRedacted }: Subject) {
   ];
   const save = async (_: Values, { changed, revision: ifRevision }: Draft) => {
     if (Object.keys(changed).length === 0) return "Nothing was changed.";
+    // `null` removes a start or an end that the user has emptied.
+    const changes = Object.entries(changed).map(([field, value]) => [field, value ?? null]);
     try {
-      await client.value.call("schedules.edit", { name, ...changed, ifRevision });
+      await client.value.call("schedules.edit", {
+        name,
+        ...Object.fromEntries(changes),
+        ifRevision,
+      });
     } catch (error) {
       return messageOf(error);
     }
@@ -112,7 +126,7 @@ function timingOf({ cron, every }: Schedule): Timing {
   return every === undefined ? "at" : "every";
 }
 
-/** An edit cannot remove an option, so its field may be empty only while it is not set. */
+/** An option that an edit cannot remove, so its field may be empty only while it is not set. */
 function optional(name: string, label: string, type: FieldType, value: unknown): Field {
   return { name, label, type, value, empty: value === undefined ? "none" : undefined };
 }
@@ -123,8 +137,14 @@ function timingFields(schedule: Schedule, timing: Timing): Field[] {
     return [{ name: "at", label: "Time, as in 2030-01-31T09:00Z", type: TEXT, value: at }];
   }
   const bounds = [
-    optional("start", "Not before, as in 2030-01-31T09:00Z", TEXT, start),
-    optional("end", "Not after", TEXT, end),
+    {
+      name: "start",
+      label: "Not before, as in 2030-01-31T09:00Z",
+      type: TEXT,
+      value: start,
+      empty: "none",
+    },
+    { name: "end", label: "Not after", type: TEXT, value: end, empty: "none" },
   ];
   if (timing === "every") {
     return [{ name: "every", label: "Interval", type: DURATION, value: every }, ...bounds];

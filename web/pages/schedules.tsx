@@ -1,3 +1,4 @@
+import { unlessThrows } from "../../src/base/unless-throws.ts";
 import type { ScheduleList } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { actOrSay } from "../acting-in-forms.ts";
@@ -54,6 +55,10 @@ export function SchedulesPage() {
                     )}
                     {schedule.paused ? (
                       <span class="state scheduled paused">paused</span>
+                    ) : hasEnded(schedule) ? (
+                      <span class="faint" title={whyNoRun(schedule)}>
+                        ended
+                      </span>
                     ) : (
                       <Ago at={schedule.nextRun} />
                     )}
@@ -76,6 +81,24 @@ function rhythmText({ every, cron, at, timeZone }: Schedule): string {
   if (every !== undefined) return `every ${durationText(every)}`;
   if (cron !== undefined) return `${cron} (${timeZone})`;
   return at ? `once, ${dateText(at)}` : "";
+}
+
+function hasEnded({ nextRun, paused, declared }: Schedule): boolean {
+  return !nextRun && !paused && !declared?.stopped;
+}
+
+function whyNoRun({ paused, declared, at, end }: Schedule): string {
+  if (paused) return "None while it is paused.";
+  if (declared?.stopped) return "None while it is stopped.";
+  if (at) return `None: its only run was due ${dateText(at)}.`;
+  return end ? `None: no more run is due before its end, ${dateText(end)}.` : "None.";
+}
+
+/** A time in a schedule's zone; `undefined` without one, or if this browser does not know it. */
+function zonedText(at: string, timeZone: string | undefined): string | undefined {
+  if (!timeZone) return undefined;
+  const style = { dateStyle: "medium", timeStyle: "long", timeZone } as const;
+  return unlessThrows(() => new Date(at).toLocaleString([...navigator.languages], style));
 }
 
 function Runs({ of: { runs } }: { readonly of: Schedule }) {
@@ -114,7 +137,9 @@ export function SchedulePage({ name }: { readonly name: string }) {
             <p>
               Runs <strong>{schedule.task}</strong> {schedule.cron && "at "}
               {rhythmText(schedule)} in{" "}
-              <a href={linkTo("queue", schedule.queue)}>{schedule.queue}</a>.
+              <a href={linkTo("queue", schedule.queue)}>{schedule.queue}</a>
+              {schedule.start && `, not before ${dateText(schedule.start)}`}
+              {schedule.end && `, not after ${dateText(schedule.end)}`}.
               {schedule.declared && ` Declared by the app ${schedule.declared.app}`}
               {schedule.declared?.droppedAt && ", whose code no longer declares it"}
               {schedule.declared && "."}
@@ -165,41 +190,43 @@ export function SchedulePage({ name }: { readonly name: string }) {
 }
 
 function NextRuns({
-  of: { paused, jitter },
+  of: schedule,
   times,
 }: {
   readonly of: Schedule;
   readonly times: readonly string[];
 }) {
+  const { jitter, timeZone } = schedule;
   return (
     <section aria-labelledby="next">
       <h2 id="next">Next runs</h2>
       <ol class="plain">
         {times.map((at) => (
           <li key={at}>
-            <Clock at={at} />{" "}
+            <Clock at={at} text={zonedText(at, timeZone)} />{" "}
             <span class="faint">
               <Ago at={at} />
             </span>
           </li>
         ))}
       </ol>
-      {times.length === 0 && <p class="faint">{paused ? "None while it is paused." : "None."}</p>}
+      {times.length === 0 && <p class="faint">{whyNoRun(schedule)}</p>}
       {jitter > 0 && <p class="faint">Jitter delays each run by up to {durationText(jitter)}.</p>}
     </section>
   );
 }
 
 /** Removes a schedule once the user has typed its name. */
-export async function removeSchedule(schedule: string): Promise<void> {
+export async function removeSchedule(schedule: string, isUpserted = false): Promise<void> {
   const title = `Remove ${schedule}?`;
-  const text = "Tasks it has already created continue.";
+  const returns = isUpserted ? " It returns if the application's code upserts it again." : "";
+  const text = `Tasks it has already created continue.${returns}`;
   const sure = await confirm({ title, text, yes: "Remove", typed: schedule });
   if (sure !== undefined) act({ action: "removeSchedule", schedule }, "removed");
 }
 
 function ScheduleActions({
-  of: { name: schedule, task, queue, paused, revision, declared },
+  of: { name: schedule, task, queue, paused, revision, declared, jobScheduler },
 }: {
   readonly of: Schedule;
 }) {
@@ -228,7 +255,13 @@ function ScheduleActions({
       />
       {(!declared || declared.droppedAt) && (
         <Menu
-          items={[{ label: "Remove", run: () => removeSchedule(schedule), isDangerous: true }]}
+          items={[
+            {
+              label: "Remove",
+              run: () => removeSchedule(schedule, jobScheduler),
+              isDangerous: true,
+            },
+          ]}
         />
       )}
     </div>

@@ -98,11 +98,11 @@ function titleOf(at: string): string {
   return `${DATE.format(new Date(at))}\n${at}`;
 }
 
-/** A moment as {@link dateText} writes it. */
-export function Clock({ at }: { readonly at: string }) {
+/** A moment as {@link dateText} writes it, or as `text`. */
+export function Clock({ at, text }: { readonly at: string; readonly text?: string | undefined }) {
   return (
     <time dateTime={at} title={titleOf(at)}>
-      {dateText(at)}
+      {text ?? dateText(at)}
     </time>
   );
 }

@@ -13,6 +13,7 @@ import { EDITED_TASK_OPTIONS } from "../../schedule/edit-schedule.ts";
 import { requireScheduleName } from "../../schedule/resolve-schedule.ts";
 import type { Cli } from "../cli.ts";
 import { actOnEach } from "../failure.ts";
+import { addFlags, type FlagFields } from "../flags.ts";
 import {
   addOperations,
   type CommandRun,
@@ -86,10 +87,24 @@ const CREATE: Presentation = {
   },
 };
 
+const BOUNDS: FlagFields = {
+  start: { type: "time", help: "no runs before this time; none removes it", none: true },
+  end: { type: "time", help: "no runs after this time; none removes it", none: true },
+};
+
 const EDIT: Presentation = {
-  examples: ["nightly --cron '0 4 * * *'"],
-  flags: Object.fromEntries(EDITED_TASK_OPTIONS.map((name) => [name, false])),
-  moreFlags: (command) => addEditedOptions(command, EDITED_TASK_OPTIONS),
+  examples: ["nightly --cron '0 4 * * *'", "nightly --end none"],
+  flags: Object.fromEntries(
+    [...Object.keys(BOUNDS), ...EDITED_TASK_OPTIONS].map((name) => [name, false]),
+  ),
+  moreFlags: (command) => {
+    const readBounds = addFlags(command, BOUNDS);
+    const readOthers = addEditedOptions(command, EDITED_TASK_OPTIONS);
+    return async (given, cli) => ({
+      ...(await readBounds(given, cli)),
+      ...(await readOthers(given, cli)),
+    });
+  },
   render: printSchedule,
 };
 
@@ -178,7 +193,7 @@ function rowOf(schedule: ScheduleView): string[] {
     name,
     task,
     `${whenText(schedule)}${jitter > 0 ? `, jitter ${durationText(jitter)}` : ""}`,
-    paused ? "paused" : (next ?? "-"),
+    paused ? "paused" : (next ?? "ended"),
     timeText(last?.tick) ?? "-",
     last?.state ?? "-",
     String(fired),

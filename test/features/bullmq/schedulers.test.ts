@@ -261,3 +261,24 @@ test.each<RepeatOptions>([
   await upsert(repeat, 2);
   expect(await waiting()).toEqual([2]);
 });
+
+test("bullmq: a scheduler is changed only in the code, but can be paused", async () => {
+  const { app, upsert } = await openScheduler();
+  await upsert(LEAP_DAY);
+  const before = await app.schedules.get(NAME);
+  const hourly = { task: "other", every: "1h" } as const;
+  for (const change of [
+    () => app.schedules.edit(NAME, { every: "1h" }),
+    () => app.schedules.upsert(NAME, hourly),
+    () => app.schedules.create(NAME, hourly, { replace: true }),
+  ]) {
+    await expect(change()).rejects.toMatchObject({
+      code: "SCHEDULE_CONFLICT",
+      message: expect.stringContaining("Change it in the code"),
+    });
+  }
+  expect(await app.schedules.get(NAME)).toEqual({ ...before, jobScheduler: true });
+  await app.schedules.pause(NAME);
+  await upsert({ ...LEAP_DAY, pattern: "0 1 29 2 *" });
+  expect(await app.schedules.get(NAME)).toMatchObject({ cron: "0 1 29 2 *", paused: {} });
+});

@@ -165,3 +165,13 @@ test("schedules: one that has stopped is shown so, until it is removed as advise
   const after = await schedules(sandbox, "list");
   expect(after.stdout + after.stderr).not.toContain("stopped");
 });
+
+test("schedules: none removes an end", async () => {
+  await using sandbox = await makeSandbox();
+  const times = ["--every", "1h", "--start", "2100-01-01T00:00Z", "--end", "2101-01-01T00:00Z"];
+  await schedules(sandbox, "create", "hourly", "--task", "scrub", ...times);
+  const edited = await schedules(sandbox, "edit", "hourly", "--end", "none");
+  expect([edited.code, edited.stderr]).toEqual([0, ""]);
+  expect(edited.stdout).toMatch(/^start +2100/m);
+  expect(edited.stdout).not.toMatch(/^end /m);
+});

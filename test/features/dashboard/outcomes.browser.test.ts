@@ -168,7 +168,8 @@ test("a schedule is edited on its page, and shows its jitter and its pause", asy
   await using served = await serveDashboard();
   const { schedules } = served.app;
   const retry = { attempts: 4 };
-  await schedules.create("nightly", { task: "scrub", input: 1, cron: "0 3 1 1 *", retry });
+  const end = new Date("2100-01-01T00:00Z");
+  await schedules.create("nightly", { task: "scrub", input: 1, cron: "0 3 1 1 *", retry, end });
   const phone = { width: 390, colorScheme: "light" } as const;
   await using watched = await openPage(browser, `${served.url}#/schedule/nightly`, phone);
   const { page } = watched;
@@ -179,6 +180,7 @@ test("a schedule is edited on its page, and shows its jitter and its pause", asy
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
   await page.getByLabel("Cron expression", { exact: true }).fill("0 25 1 1 *");
   await page.getByLabel("Time zone").fill("Europe/Berlin");
+  await page.getByLabel("Not after").fill("");
   await page.getByLabel("Jitter").fill("10m");
   await page.getByLabel("Input (JSON)").fill("2");
   await save();
@@ -188,6 +190,9 @@ test("a schedule is edited on its page, and shows its jitter and its pause", asy
   await page.getByText("0 4 1 1 * (Europe/Berlin)").waitFor();
   await page.getByText("Jitter delays each run by up to 10m.").waitFor();
   expect(await schedules.get("nightly")).toMatchObject({ input: 2, jitter: 600_000, retry });
+  expect((await schedules.get("nightly"))?.end).toBeUndefined();
+  const nextRuns = page.getByRole("region", { name: "Next runs" });
+  expect(await nextRuns.locator("li").first().textContent()).toMatch(/4:00:00\sAM GMT\+1/);
 
   // Somebody else is faster.
   await page.getByRole("combobox", { name: "Runs", exact: true }).selectOption("every");
@@ -207,7 +212,7 @@ test("a schedule is edited on its page, and shows its jitter and its pause", asy
   await expect.poll(() => schedules.get("nightly")).toMatchObject({ at, every: undefined });
   await schedules.pause("nightly");
   await page.getByText("None while it is paused.").waitFor();
-  expect(await page.getByRole("region", { name: "Next runs" }).locator("li").count()).toBe(0);
+  expect(await nextRuns.locator("li").count()).toBe(0);
   await goTo(page, "schedules");
   await page.getByText("up to 10m later").waitFor();
   expect(watched.faults).toEqual(["400", "409"].map((status) => expect.stringContaining(status)));

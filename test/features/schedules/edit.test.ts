@@ -90,3 +90,20 @@ test("edit: a process without the key changes the times, but not an encrypted in
   expect(await keyed.get("nightly")).toMatchObject({ input: { node: "n8" } });
   expect(await keyless.get("nightly")).toMatchObject({ input: "encrypted" });
 });
+
+test("edit: null removes a start or an end, and an ended schedule runs again", async () => {
+  await using world = createWorld();
+  const { schedules } = await world.app([check], { beat: false });
+  const [start, end] = [new Date("2030-01-01T01:00Z"), new Date("2030-01-02T00:00Z")];
+  await schedules.create("nightly", { ...NIGHTLY, start, end });
+  expect(await schedules.edit("nightly", { start: null })).toMatchObject({ start: undefined, end });
+  await world.clock.advance("2d");
+  expect(await schedules.preview("nightly")).toEqual([]);
+  expect(await schedules.edit("nightly", { end: null })).toMatchObject({
+    cron: NIGHTLY.cron,
+    end: undefined,
+    nextRun: new Date("2030-01-03T19:00Z"),
+  });
+  const at = new Date("2031-01-01T00:00Z");
+  expect(await schedules.edit("nightly", { at, end: null })).toMatchObject({ at });
+});
