@@ -19,7 +19,9 @@ const LABEL_WIDTH = 13;
 export function stateText(node: NodeView, now: number): string {
   const { state, reboot, drain } = node;
   if (!reboot) {
-    if (judgeNode(flagsOfNode(node)).condition !== "down") return state;
+    if (judgeNode(flagsOfNode(node)).condition !== "down") {
+      return state === "closed" ? "closed for a reboot" : state;
+    }
     return `${state === "off" ? state : "unreachable"}${drain ? ", drained" : ""}`;
   }
   const { since, until, overdue } = reboot;
@@ -43,7 +45,8 @@ export function printNode({ output, clock }: Cli, node: NodeDetails): void {
   const shown = node.reboot ? stateText(node, clock.now()) : plain;
   const calls = node.calls.map((call) => {
     const task = `${call.name ?? "task"}, ${call.state ?? "removed"}`;
-    return `${call.id} (${task}): call ${call.status}, started ${age(call.startedAt)} ago`;
+    const status = call.status === "waiting" ? "waiting to reboot" : call.status;
+    return `${call.id} (${task}): call ${status}, started ${age(call.startedAt)} ago`;
   });
   const waiting = node.waiting.map((task) => {
     const where = task.waitsFor === "node" ? "for the node" : `in queue ${task.queue}`;

@@ -54,11 +54,12 @@ function Status({
   readonly isRebooting: boolean;
 }) {
   const { name, state, host, drain, unreachable, reboot } = node;
+  const stateText = state === "closed" ? "closed for a reboot" : state;
   const labels = Object.entries(node.labels).map(([label, value]) => `${label}=${value}`);
   return (
     <>
       <p>
-        The node is {isRebooting ? "rebooting" : state}.{" "}
+        The node is {isRebooting ? "rebooting" : stateText}.{" "}
         <span class="faint">{[host, ...labels].join(" · ")}</span>
       </p>
       {agent && (
@@ -103,7 +104,7 @@ function Calls({ calls }: Pick<Node, "calls">) {
             <td>
               <State of={state ?? "removed"} />
             </td>
-            <td>{status}</td>
+            <td>{status === "waiting" ? "waits for the other calls, to reboot" : status}</td>
             <td>
               <Ago at={startedAt} />
             </td>

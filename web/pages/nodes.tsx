@@ -183,6 +183,7 @@ function Node({ of: node }: { readonly of: NodeRow }) {
       <span class={LOOKS[status]}>
         {status === "drained" && state === "draining" ? state : status}
         {drain && status !== "drained" && ", drained"}
+        {state === "closed" && status !== "rebooting" && ", closed for a reboot"}
       </span>{" "}
       {may("pause") && recordsCalls && past.value === undefined && (
         <button

@@ -27,10 +27,11 @@ export interface NodeCall {
   readonly name: string | undefined;
   readonly state: TaskState | undefined;
   /**
-   * `rebooting`: the method has announced that it ends the agent. `abandoned`: its attempt has
-   * timed out, was cancelled or was lost, but the method has not stopped.
+   * `waiting`: the method will end the agent, and waits for the other calls. `rebooting`: it has
+   * announced that end. `abandoned`: its attempt has timed out, was cancelled or was lost, but the
+   * method has not stopped.
    */
-  readonly status: "running" | "rebooting" | "abandoned";
+  readonly status: "running" | "waiting" | "rebooting" | "abandoned";
   readonly startedAt: Date;
 }
 
@@ -104,6 +105,12 @@ export async function withLostCalls(
   return [...others, ...calls];
 }
 
+/** The ids of the tasks whose methods wait for other calls before they end the agent. */
+export async function readWaitingReboots(store: Store, agent: string): Promise<readonly string[]> {
+  const entry = await store.get(agentKey(agent));
+  return (entry && agentIn(entry))?.waitingReboots ?? [];
+}
+
 /** The calls for which the method of task `id` waits before it ends its agent, if it does. */
 export async function readAwaitedCalls(
   store: Store,
@@ -111,8 +118,7 @@ export async function readAwaitedCalls(
   id: string,
 ): Promise<NodeCall[]> {
   if (agent === undefined) return [];
-  const entry = await store.get(agentKey(agent));
-  const { waitingReboots = [] } = (entry && agentIn(entry)) ?? {};
+  const waitingReboots = await readWaitingReboots(store, agent);
   if (!waitingReboots.includes(id)) return [];
   const calls = await withLostCalls(store, agent, await readNodeCalls(store, agent));
   return calls.filter((call) => call.status !== "rebooting" && !waitingReboots.includes(call.id));

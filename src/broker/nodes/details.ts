@@ -7,7 +7,7 @@ import { permitRange } from "../../task/keys/limit-keys.ts";
 import { listNodePermits } from "../../task/nodes/node-permits.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/limit-record.ts";
-import { type NodeCall, readNodeCalls, withLostCalls } from "./calls.ts";
+import { type NodeCall, readNodeCalls, readWaitingReboots, withLostCalls } from "./calls.ts";
 import { type NodeFailures, type NodeView, requireNode } from "./list.ts";
 import { type NodeWaiters, readNodeWaiters } from "./waiting.ts";
 
@@ -46,7 +46,13 @@ export async function readNodeDetails(store: Store, name: string): Promise<NodeD
   for (const permit of [...callPermits.flat(), ...outlasting]) {
     permits.set(`${permit.limit} ${permit.task}`, permit);
   }
-  const all = await withLostCalls(store, name, calls);
+  const reboots = await readWaitingReboots(store, name);
+  const all = (await withLostCalls(store, name, calls)).map(
+    (call): NodeCall =>
+      call.status === "running" && reboots.includes(call.id)
+        ? { ...call, status: "waiting" }
+        : call,
+  );
   return { ...node, calls: all, ...waiters, permits: [...permits.values()] };
 }
 

@@ -26,10 +26,12 @@ import { judgeNode, type NodeFlags } from "./judge-node.ts";
 import { isRebooting, type NodeReboot, readReboots } from "./reboots.ts";
 
 /**
+ * `closed`: it accepts no calls, because a reboot waits for the running ones or has been announced.
  * `draining`: it is drained and still has calls. `leaving`: its agent is stopping. `unreachable`:
  * its agent is registered, but a worker cannot reach it. `off`: it has no live agent.
  */
-export type NodeState = "open" | "draining" | "drained" | "leaving" | "unreachable" | "off";
+export type NodeState =
+  "open" | "closed" | "draining" | "drained" | "leaving" | "unreachable" | "off";
 
 /** A node on which an agent runs, or has run. */
 export interface NodeView {
@@ -108,7 +110,7 @@ export async function nodesWith(
     const isUnreachable = report !== undefined && report.incarnation === agent?.incarnation;
     return {
       name,
-      state: stateOf(agent, drain !== undefined, isUnreachable),
+      state: stateOf(agent, drain !== undefined, isUnreachable, reboots.has(name)),
       labels,
       host,
       offSince: !agent && gone ? new Date(gone.since) : undefined,
@@ -147,12 +149,14 @@ function stateOf(
   agent: AgentRecord | undefined,
   isDrained: boolean,
   isUnreachable: boolean,
+  hasAnnouncedReboot: boolean,
 ): NodeState {
   if (!agent) return "off";
   if (agent.leaving) return "leaving";
   // Only an agent that `records` its calls obeys a drain. It sets `drained` after its last call.
   if (isDrained && agent.records) return agent.drained ? "drained" : "draining";
-  return isUnreachable ? "unreachable" : "open";
+  if (isUnreachable) return "unreachable";
+  return hasAnnouncedReboot || agent.waitingReboots?.length ? "closed" : "open";
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */

@@ -80,6 +80,7 @@ function showAgent(name: string, task: TaskView): WhyRemedy {
 /** The words for the states of nodes, in the order in which a task can expect to get one. */
 const STATE_WORDS: Readonly<Record<NodeState, string>> = {
   open: "busy",
+  closed: "closed for a reboot",
   leaving: "stopping",
   unreachable: "unreachable",
   draining: "drained",

@@ -1,5 +1,6 @@
 /** `endsAgent` closes the node, and waits for its other calls. */
 import { expect, test } from "vitest";
+import { stateText } from "../../../src/cli/node-text.ts";
 import { type AgentCall, type EndsAgentOptions, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { listRestarts } from "../../../src/task/read/live-agents.ts";
 import { createWorld } from "../../support/world.ts";
@@ -75,6 +76,10 @@ test.each([true, false])("a reboot waits for a format (recorded: %s)", async (re
   expect(await node.why("r1")).toContain(waits);
   expect((await node.why("f1")).join()).not.toContain("waits for");
   expect((await node.why("f2")).join()).toContain("is closed for a reboot");
+  const closed = await node.world.drive(node.app.agents.get("a"));
+  expect(stateText(closed, 0)).toBe("closed for a reboot");
+  const statuses = Object.fromEntries(closed.calls.map(({ id, status }) => [id, status]));
+  expect(statuses).toEqual({ f1: "running", r1: "waiting" });
   const { lines } = await node.world.drive(node.app.tasks.log("r1"));
   expect(lines).toMatchObject([{ text: expect.stringContaining("waiting for format (task f1)") }]);
 
@@ -98,6 +103,7 @@ test("after `within`, it throws, names the calls, and opens the node again", asy
   await node.begin("format", "f2");
   expect(node.world.clock.now() - start).toBeGreaterThan(2 * MINUTE - 1_000);
   expect(node.world.clock.now() - start).toBeLessThan(2 * MINUTE + 5_000);
+  expect((await node.world.drive(node.app.agents.get("a"))).state).toBe("open");
   const message = expect.stringMatching(/still runs format \(task f1\)\..*interrupt: true/);
   expect(await node.settle("r1")).toMatchObject({ error: { code: "AGENT_IN_USE", message } });
   expect([node.rebooted, await node.announced()]).toEqual([[], 0]);
