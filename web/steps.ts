@@ -4,11 +4,12 @@ import { mapTaskName } from "../src/base/text/numbered-names.ts";
 import type { TaskState, TreeBranch, TreeStep, TreeTry } from "../src/client/index.ts";
 import { present } from "./parts/time.tsx";
 import { lookOf, shownStateOf } from "./shown-state.ts";
+import { type Span, withResumed } from "./stages.ts";
 import { route } from "./state.ts";
 import { type Mark, markOf } from "./step-marks.ts";
 
 /** A step, or one of several tasks that form a step. */
-export interface Part {
+export interface Part extends Span {
   readonly name: string;
   readonly kind: TreeStep["kind"];
   /** The id of its task, if it is one. */
@@ -21,7 +22,6 @@ export interface Part {
   readonly state: TaskState;
   readonly word: string;
   readonly mark?: Mark | undefined;
-  readonly from: number;
   /** Identifies it within the whole tree. */
   readonly ref: string;
   /** None if it has needed only one. */
@@ -30,8 +30,6 @@ export interface Part {
   readonly queued: number | undefined;
   /** Its first start. */
   readonly started: number | undefined;
-  /** Absent while it is active. */
-  readonly to: number | undefined;
   /** Its error or another remark. */
   readonly error: string | undefined;
   /** If it consists of many tasks: their number by state, and the common prefix of their ids. */
@@ -49,6 +47,11 @@ export function partOf({ task, steps, unread }: TreeBranch, name = task.id, isIt
   const look = lookOf(shownStateOf(task));
   const word = task.waitsForNode && !isItem ? "waiting" : look.word;
   const undos = new Map(steps.map((step) => [step.undoes, step]));
+  const parts = steps.map((step) => ({
+    ...stepOf(step, task),
+    mark: markOf(step, undos.get(step.name)),
+    isUndo: step.undoes !== undefined,
+  }));
   return {
     ...{ id, name, kind: "task", many: undefined, unread, tries, ref: id },
     nodes: task.nodes ?? task.waitsForNode,
@@ -60,10 +63,7 @@ export function partOf({ task, steps, unread }: TreeBranch, name = task.id, isIt
     started: startedAt ? Date.parse(startedAt) : undefined,
     to: finishedAt ? Date.parse(finishedAt) : undefined,
     error: state === "succeeded" ? undefined : error,
-    parts: steps.map((step) => ({
-      ...stepOf(step, task),
-      mark: markOf(step, undos.get(step.name)),
-    })),
+    parts: withResumed(parts, task),
   };
 }
 
@@ -94,11 +94,11 @@ function ownPartOf(step: TreeStep, parent: TreeBranch["task"]): Part {
 }
 
 function endOf(
-  { kind, at, endedAt, until }: TreeStep,
+  { kind, at, endedAt, droppedAt, until }: TreeStep,
   parent: TreeBranch["task"],
 ): number | undefined {
   // A step that the handler does not await ends with the handler.
-  const recorded = endedAt ?? parent.finishedAt;
+  const recorded = endedAt ?? droppedAt ?? parent.finishedAt;
   const end = recorded ? Date.parse(recorded) : undefined;
   if (kind !== "time" || until === undefined) return end;
   // A sleep is over at its time, although a paused workflow records that much later.
@@ -107,14 +107,16 @@ function endOf(
 }
 
 function howIs(
-  { kind, state, lost, counts = {} }: TreeStep,
+  { kind, state, lost, droppedAt, counts = {} }: TreeStep,
   parent: TreeBranch["task"],
   end: number | undefined,
 ): Pick<Part, "state" | "word"> {
   if (state === "done") return { state: "succeeded", word: "done" };
   if (state === "failed") return { state: "failed", word: "failed" };
   if (lost) return { state: "cancelled", word: "lost its race" };
-  if (parent.finishedAt) return { state: "cancelled", word: "dropped" };
+  const isCancelled = parent.cancelling || parent.state === "cancelled";
+  if (droppedAt && isCancelled) return { state: "cancelled", word: "cancelled" };
+  if (droppedAt || parent.finishedAt) return { state: "cancelled", word: "dropped" };
   if (kind === "time") return { state: "scheduled", word: end ? "elapsed" : "sleeping" };
   if (kind !== "tasks") return { state: "scheduled", word: "waiting" };
   if (parent.stopping) return lookOf("stopping");
@@ -131,33 +133,6 @@ export const KIND_NAMES: Readonly<Record<Part["kind"], string>> = {
   time: "sleep",
   signal: "signal",
 };
-
-/**
- * Arranges parts by their start: successive ones follow each other, and concurrent ones are put
- * side by side in lanes, each of which is again a sequence.
- */
-export function stagesOf(parts: readonly Part[]): readonly (readonly (readonly Part[])[])[] {
-  const stages: Part[][][] = [];
-  const lastsUntil = (part: Part | undefined) => part?.to ?? Number.POSITIVE_INFINITY;
-  let until = Number.NEGATIVE_INFINITY;
-  for (const part of parts) {
-    let stage = stages.at(-1);
-    if (!stage || part.from >= until) {
-      stage = [];
-      stages.push(stage);
-    }
-    // Continues the lane whose last part has ended most recently.
-    let lane: Part[] | undefined;
-    for (const each of stage) {
-      const end = lastsUntil(each.at(-1));
-      if (end <= part.from && (!lane || end > lastsUntil(lane.at(-1)))) lane = each;
-    }
-    if (lane) lane.push(part);
-    else stage.push([part]);
-    until = Math.max(until, lastsUntil(part));
-  }
-  return stages;
-}
 
 /** A key among siblings; an open wait for a signal may follow earlier ones with the same name. */
 export function keyOf({ name, kind, to, fold, ref }: Part): string {

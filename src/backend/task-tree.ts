@@ -22,7 +22,7 @@ import { LISTED_BYTES_MAX } from "../task/read/outline.ts";
 import { tasksBelow } from "../task/read/steps-of.ts";
 import { type ShownState, shownStateOf } from "../task/read/summary.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
-import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
+import { dateOf, type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState, hasSteps } from "../task/records/current.ts";
 import { amendedEnd } from "../task/records/next-state.ts";
 import type { SpecRecord } from "../task/records/records.ts";
@@ -35,6 +35,7 @@ import { isPaused } from "../task/steps/paused.ts";
 import {
   chunkKey,
   type HistoryNotes,
+  isWait,
   racesIn,
   readJournal,
   readRaces,
@@ -101,6 +102,8 @@ export interface StepView {
   readonly diverged?: { readonly requested?: string };
   /** It has lost a race, and was stopped unless it had ended. */
   readonly lost?: true;
+  /** Of an open sleep or wait for a signal: since when its workflow has been ending without it. */
+  readonly droppedAt?: Date;
   /**
    * The step that the handler now asks for instead, although this one is done: the code has
    * changed, for example by a new name.
@@ -274,8 +277,17 @@ function treeOf(node: Node): TaskTree {
     ...startTimesOf(node, task),
     unread: node.unread,
     ...(races.some(({ continues }) => continues) && { loserContinues: true }),
-    steps: [...views, ...undos].sort((a, b) => a.at.getTime() - b.at.getTime()),
+    steps: [...views.map((view) => withDrop(view, stored, task)), ...undos].sort(
+      (a, b) => a.at.getTime() - b.at.getTime(),
+    ),
   };
+}
+
+/** A cancel, a rollback or the end of a workflow leaves the records of its waits open. */
+function withDrop(step: StepView, { spec }: StoredTask, task: TaskView): StepView {
+  if (step.state !== "open" || !isWait(step)) return step;
+  const droppedAt = dateOf(spec.ending?.at) ?? task.cancel?.at ?? task.finishedAt;
+  return droppedAt ? { ...step, droppedAt } : step;
 }
 
 /** The field `diverged`, if the workflow is paused at the step with this name. */

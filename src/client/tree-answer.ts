@@ -20,6 +20,7 @@ export type TreeTask = Pick<
   | "awake"
   | "paused"
   | "stopping"
+  | "cancelling"
   | "createdAt"
   | "startedAt"
   | "finishedAt"

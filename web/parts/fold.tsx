@@ -23,6 +23,7 @@ export function withFolds(parts: readonly Part[]): readonly Part[] {
       word: "ended",
       ref,
       from: first.from,
+      resumed: first.resumed,
       queued: undefined,
       started: first.from,
       // An open fold takes no time, so that the graph does not put it beside its steps.

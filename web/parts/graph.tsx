@@ -1,17 +1,10 @@
 /**
  * Steps in the order in which they started, from top to bottom; concurrent ones are side by side.
+ * A step that a manual retry has run again stands among the steps of that run.
  */
+import { byStart, stagesOf } from "../stages.ts";
 import { linkToTask } from "../state.ts";
-import {
-  choosing,
-  chosenStep,
-  isHere,
-  KIND_NAMES,
-  keyOf,
-  type Part,
-  stagesOf,
-  triesOf,
-} from "../steps.ts";
+import { choosing, chosenStep, isHere, KIND_NAMES, keyOf, type Part, triesOf } from "../steps.ts";
 import { Counts, NodesOf } from "./counts.tsx";
 import { FoldButton, withFolds } from "./fold.tsx";
 import { durationText, present } from "./time.tsx";
@@ -21,7 +14,7 @@ export function Graph({ of: { parts } }: { readonly of: Part }) {
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users need the focus to scroll it.
     <section class="steps" aria-label="Graph" tabIndex={0}>
-      <Stages of={withFolds(parts)} />
+      <Stages of={withFolds(byStart(parts))} />
     </section>
   );
 }
@@ -86,7 +79,7 @@ function Step({ of: part }: { readonly of: Part }) {
           </p>
         )}
       </div>
-      {!many && parts.length > 0 && <Stages of={withFolds(parts)} />}
+      {!many && parts.length > 0 && <Stages of={withFolds(byStart(parts))} />}
     </li>
   );
 }

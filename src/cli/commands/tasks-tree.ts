@@ -188,14 +188,17 @@ function stepText(output: Output, step: StepView): string {
   return stateWithDetails(output, stepStateText(step), [
     endedAt ? `after ${tookText(endedAt.getTime() - at.getTime())}${tries}` : "",
     byState.join(", "),
-    until && step.state === "open" && !step.lost ? `until ${until.toISOString()}` : "",
+    until && step.state === "open" && !step.lost && !step.droppedAt
+      ? `until ${until.toISOString()}`
+      : "",
     error ? failureText(error) : resolvedText(step),
   ]);
 }
 
-function stepStateText({ kind, state, lost }: StepView): string {
+function stepStateText({ kind, state, lost, droppedAt }: StepView): string {
   if (state !== "open") return state;
   if (lost) return "lost its race";
+  if (droppedAt) return "dropped";
   return kind === "tasks" ? "open" : "waiting";
 }
 

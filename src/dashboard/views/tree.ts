@@ -88,6 +88,7 @@ function taskOf(tree: TaskTree, deps: ViewDeps, isItem: boolean): TreeTask {
     asleep: row.asleep,
     awake: row.awake,
     stopping: row.stopping,
+    cancelling: row.cancelling,
     paused: row.paused,
     attempt: row.attempt,
     progress: row.progress,
@@ -121,13 +122,14 @@ function tryOf(
 }
 
 function stepOf(view: StepView, task: TaskView, deps: TreeDeps): TreeStep {
-  const { error, tasks, at, endedAt, until, resolved, tries, ...step } = view;
+  const { error, tasks, at, endedAt, droppedAt, until, resolved, tries, ...step } = view;
   // For `redact`, the error of a step function belongs to the task with the step.
   const { error: shown } = error ? deps.redact({ ...task, error }) : { error };
   return {
     ...step,
     at: at.toISOString(),
     endedAt: endedAt?.toISOString(),
+    ...(droppedAt && { droppedAt: droppedAt.toISOString() }),
     until: until?.toISOString(),
     ...(resolved && { resolved: { ...resolved, at: resolved.at.toISOString() } }),
     error: shown && shortError(shown),
