@@ -3,7 +3,14 @@ import type { TaskQuery, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { meant } from "../names.ts";
 import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
-import { Filters, PerhapsGone, SEARCHED, Searching, tasksText } from "../parts/filters.tsx";
+import {
+  Filters,
+  PerhapsGone,
+  PerhapsMessage,
+  SEARCHED,
+  Searching,
+  tasksText,
+} from "../parts/filters.tsx";
 import { Renew, type StillRow, useStillTasks } from "../parts/still.tsx";
 import { TaskTable } from "../parts/task-table.tsx";
 import { hasRange, linkHere, linkInRange, range, route } from "../state.ts";
@@ -114,6 +121,7 @@ export function Tasks({
           ) : isFiltered ? (
             <>
               No task matches. <PerhapsGone text={text("text")} />{" "}
+              <PerhapsMessage error={text("error")} />
               {tag && (
                 <>
                   A tag lists only top-level tasks;{" "}

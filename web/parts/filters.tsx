@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { TaskTab } from "../../src/client/index.ts";
 import { TASK_STATES } from "../../src/task/records/state.ts";
 import { knowsNodes, names, readNames } from "../names.ts";
-import { linkTo, may, route, setQuery } from "../state.ts";
+import { linkHere, linkTo, may, route, setQuery } from "../state.ts";
 import type { StillTasks } from "./still.tsx";
 import { Ago } from "./time.tsx";
 
@@ -104,6 +104,7 @@ export function Field({ name, label }: { readonly name: string; readonly label: 
       {label}
       <input
         type="search"
+        placeholder={name === "error" ? "name or code" : undefined}
         autocomplete="off"
         list={name === "queue" || name === "name" ? `${name}s` : undefined}
         value={field.typed}
@@ -171,6 +172,17 @@ export function PerhapsGone({ text }: { readonly text: string | undefined }) {
   return (
     <>
       If it is an id, <a href={linkTo("task", text)}>see what happened to the task</a>.
+    </>
+  );
+}
+
+/** For a list that is empty with the filter Error, which may have been given a message. */
+export function PerhapsMessage({ error }: { readonly error: string | undefined }) {
+  if (error === undefined) return null;
+  return (
+    <>
+      The filter Error takes the whole name or code of an error, such as <code>TypeError</code>;{" "}
+      <a href={linkHere({ error: undefined, text: error })}>search for this text instead</a>.{" "}
     </>
   );
 }

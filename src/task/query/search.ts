@@ -89,15 +89,18 @@ async function searchByText(search: Search): Promise<Found> {
 
 function textMatcher({ text = "", redact = (task) => task }: Search) {
   const wanted = text.toLowerCase();
-  // The input is searched as JSON, so quotes and line breaks in the text need the same escapes.
-  const inJson = JSON.stringify(wanted).slice(1, -1);
+  // The input is searched as JSON. The text is either a part of a value, whose quotes and line
+  // breaks need the same escapes, or JSON itself, as a list or a task's page shows it.
+  const inJson = [JSON.stringify(wanted).slice(1, -1), wanted, wanted.replace(/":\s+/g, '":')];
   return (task: TaskView): boolean => {
     const { id, tags = [], input, error } = redact(task);
     const isReadable = (value: unknown) =>
       !(task.encrypted && typeof value === "string" && value.startsWith(ENCRYPTED));
-    const texts = [id, ...tags, error?.name, error?.code, ...[error?.message].filter(isReadable)];
+    const errorLine = error && [error.name, error.message].filter(isReadable).join(": ");
+    const texts = [id, ...tags, error?.code, errorLine];
     if (texts.join("\n").toLowerCase().includes(wanted)) return true;
     if (!isReadable(input)) return false;
-    return (JSON.stringify(input) ?? "").toLowerCase().includes(inJson);
+    const json = (JSON.stringify(input) ?? "").toLowerCase();
+    return inJson.some((each) => json.includes(each));
   };
 }

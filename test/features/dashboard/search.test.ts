@@ -33,6 +33,10 @@ test("dashboard: tasks are found by what is in them, as far as somebody may see 
   expect(rest).toEqual({ count: 7 });
   expect((await find({ text: 'siân "si"' })).ids).toHaveLength(5);
   expect((await find({ text: "bad sectors" })).ids).toHaveLength(1);
+  // As a list and a task's page show them.
+  expect((await find({ text: '"order":"NW-2026-4"' })).ids).toEqual(["o4"]);
+  expect((await find({ text: '"order": "NW-2026-4"' })).ids).toEqual(["o4"]);
+  expect((await find({ text: "Error: Disk sd7" })).ids).toHaveLength(1);
   expect((await find({ text: "nw-2026-3", tab: "waiting", queue: "mail-eu" })).ids).toEqual(["m"]);
   expect((await find({ name: ["mail.send", "broken"] })).ids).toHaveLength(2);
   for (const tab of ["recent", "all"] as const) {
