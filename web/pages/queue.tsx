@@ -96,6 +96,11 @@ function QueueFacts({
           )}
         </p>
       )}
+      {workers === 0 && waiting === 0 && !!of.scheduled && (
+        <p class="note warn">
+          No worker serves this queue, so its scheduled tasks will not start when they are due.
+        </p>
+      )}
       {held.filter(isNew).map(({ reason, count, atLeast, first, since, waitFor }) => (
         <p key={waitFor} class="note warn">
           {atLeast && "At least "}

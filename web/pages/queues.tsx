@@ -126,5 +126,7 @@ function QueueState({ of: { paused, workers, waiting, held = [] } }: { readonly 
     const look = reason.code === "unknown-kind" ? "failed" : idle ? "pending" : "scheduled";
     return <span class={`state ${look}`}>waiting for {waitFor}</span>;
   }
+  // Nothing is overdue yet, but scheduled tasks will not start.
+  if (workers === 0) return <span class="state scheduled">no worker</span>;
   return <span class="state succeeded">active</span>;
 }
