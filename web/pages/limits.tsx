@@ -282,7 +282,10 @@ function KeyRow({
 }) {
   const { key = "", used, waiting } = row;
   const paused = row.paused ?? of.paused.find((each) => each.key === undefined);
-  const room = isUnknown ? "–" : <Room of={{ ...of, ...row }} />;
+  // A misspelt key must not pass for one that tasks use.
+  const use =
+    used + waiting > 0 ? <Room of={{ ...of, ...row }} /> : <span class="faint">not in use</span>;
+  const room = isUnknown ? "–" : use;
   const isOwn = Object.hasOwn(of.keys, key);
   return (
     <tr>

@@ -70,6 +70,7 @@ describe("limits", () => {
     const dialog = page.getByRole("dialog");
     await page.getByLabel("Find a key").fill("globex");
     await page.getByLabel("Find a key").press("Enter");
+    await page.getByRole("row", { name: /^globex .* not in use/ }).waitFor();
     await page.getByRole("button", { name: "Set llm for globex" }).click();
     await dialog.getByLabel("Total cost").fill("70000");
     await dialog.getByRole("button", { name: "Set" }).click();
