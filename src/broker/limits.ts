@@ -8,6 +8,7 @@
  * from the returned revision on, even before workers have seen it.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { type Duration, durationMs, isOptions, TEN_YEARS_MS } from "../base/time/duration.ts";
@@ -55,6 +56,8 @@ export interface SetLimitOptions extends IfRevision {
   readonly unfinished?: number | null;
   readonly ready?: number | null;
   readonly starts?: string | null;
+  /** Who sets it, which a finding about the limit names. Up to 100 characters. */
+  readonly by?: string;
 }
 
 /** How long to pause a limit, and why. */
@@ -122,12 +125,13 @@ export class Limits {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */
   async set(limit: string, options: SetLimitOptions): Promise<LimitChange> {
-    const { key, ifRevision: _ifRevision, ...values } = checkedOptions("set", options, SET_OPTIONS);
+    const checked = checkedOptions("set", options, SET_OPTIONS);
+    const { key, by: _by, ifRevision: _ifRevision, ...values } = checked;
+    const { by } = whoAndWhy(checked);
     const name = requireName(limit);
     const storedKey = key === undefined ? undefined : storedLimitKey("key", key);
     const value = parseValue(values, storedKey !== undefined);
-    const change = (before: LimitSettings | undefined): LimitSettings => {
-      if (!before) throw notFound(name);
+    const withNumber = (before: LimitSettings): LimitSettings => {
       if (value) requireKind(name, value.kind, before);
       if (value && !before.budget) requireBelowPlainMaximum(values);
       if (storedKey !== undefined) {
@@ -138,6 +142,12 @@ export class Limits {
       // `kept` marks an earlier value set by hand, which the new one replaces.
       const { kept: _kept, ...settings } = before;
       return { ...settings, ...value };
+    };
+    const change = (before: LimitSettings | undefined): LimitSettings => {
+      if (!before) throw notFound(name);
+      const after = withNumber(before);
+      if (isDeepStrictEqual({ keys: {}, ...after }, { keys: {}, ...before })) return before;
+      return withAuthor(after, storedKey ?? before.soleKey ?? "", by);
     };
     return changeLimit(this.#store, name, change, options);
   }
@@ -192,7 +202,7 @@ export class Limits {
   }
 }
 
-const SET_OPTIONS = ["key", "running", "unfinished", "ready", "starts", "ifRevision"];
+const SET_OPTIONS = ["key", "running", "unfinished", "ready", "starts", "by", "ifRevision"];
 const PAUSE_OPTIONS = ["key", "for", "reason", "by", "ifRevision"];
 
 /**
@@ -216,6 +226,15 @@ function withValueOfKey(before: LimitSettings, key: string, value?: LimitNumber)
   const { count, perMs } = value;
   const stored = perMs === undefined ? { count } : { count, perMs };
   return { ...before, keys: requireFewKeys({ ...keys, [key]: stored }) };
+}
+
+/** Records who has set the number of `key`, and forgets the authors of numbers that are gone. */
+function withAuthor(settings: LimitSettings, key: string, by: string | undefined): LimitSettings {
+  const hasNumber = (each: string) => each === "" || Object.hasOwn(settings.keys ?? {}, each);
+  const authors = Object.entries({ ...settings.setBy, [key]: by }).flatMap(([each, author]) =>
+    author !== undefined && hasNumber(each) ? [[each, author]] : [],
+  );
+  return { ...settings, setBy: Object.fromEntries(authors) };
 }
 
 function checkedOptions<T extends object>(method: string, options: T, names: readonly string[]): T {

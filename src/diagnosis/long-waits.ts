@@ -3,7 +3,11 @@
  * of its reason has a threshold (`afterMs`). Tasks that wait for a limit, or for idle capacity, are
  * expected to wait, and get a longer time.
  */
-import { IDLE_MS, LIMITED_MS, type Rule } from "../broker/why/rules.ts";
+import { readLimit } from "../broker/limits/limit-settings.ts";
+import { loweredByHand } from "../broker/limits/lowered.ts";
+import type { WhyReason } from "../broker/why/reason.ts";
+import { BACKLOG_MS, IDLE_MS, LIMITED_MS, type Rule } from "../broker/why/rules.ts";
+import type { Store } from "../store/store.ts";
 import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { limitsToPass } from "../task/records/index-entries.ts";
@@ -12,7 +16,7 @@ import type { Group } from "./task-groups.ts";
 
 /**
  * A stalled group is always reported. A group held by a limit is reported after its first task's
- * `warnAfter`, or else after an hour.
+ * `warnAfter`, or else after an hour, but like any other backlog if a person has lowered the limit.
  */
 export async function hasWaitedTooLong(
   { store, now }: CheckContext,
@@ -26,7 +30,19 @@ export async function hasWaitedTooLong(
   if (isWithinRule && !rule.isLimit) return false;
   const task = await readOutline(store, first);
   const isLimited = rule.isLimit || (task && wasDelayedByLimit(task, group));
-  return !isLimited || waitedMs >= (task?.spec.warnMs ?? LIMITED_MS);
+  if (!isLimited || waitedMs >= (task?.spec.warnMs ?? LIMITED_MS)) return true;
+  if (!task || waitedMs < (idle ? IDLE_MS : BACKLOG_MS)) return false;
+  return hasLoweredLimit(store, task, reason);
+}
+
+/** Whether a person has lowered the limit that holds the task, or else any of its limits. */
+async function hasLoweredLimit(store: Store, { spec, state }: StoredTask, reason: WhyReason) {
+  if (reason.code !== "limit" && reason.code !== "next") return false;
+  for (const limit of limitsToPass(spec, state)) {
+    if (reason.limit && reason.limit.name !== limit.name) continue;
+    if (loweredByHand((await readLimit(store, limit.name)).settings, limit)) return true;
+  }
+  return false;
 }
 
 /** Whether a limit explains the age of a task, although the limit is not full at this moment. */

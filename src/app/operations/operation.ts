@@ -166,8 +166,8 @@ export function addMethods(
 }
 
 /**
- * Sets `by`, the recorded author of a change, in the input of a `tasks.*` operation. `choose` gets
- * the author that the caller gave, and returns the one to record. Bulk operations that have a
+ * Sets `by`, the recorded author of a change, in the input of `tasks.*` and `limits.set`. `choose`
+ * gets the author that the caller gave, and returns the one to record. Bulk operations that have a
  * `change` object take `by` inside it.
  */
 export function withAuthor(
@@ -176,7 +176,7 @@ export function withAuthor(
   input: OperationInput,
   choose: (given: unknown) => unknown,
 ): OperationInput {
-  if (!name.startsWith("tasks.")) return input;
+  if (!name.startsWith("tasks.") && name !== "limits.set") return input;
   const { by, change } = fieldsOf(operation);
   const signed = (part: OperationInput) => ({ ...part, by: choose(part.by) });
   if (by) return signed(input);

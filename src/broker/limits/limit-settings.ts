@@ -86,9 +86,14 @@ export function changeLimit(
   return untilHeld(attempt, () => new StoreBusyError(`Limit ${name} kept changing. Try again.`));
 }
 
-function withoutEmpty({ keys, paused, ...settings }: LimitSettings): LimitSettings {
+function withoutEmpty({ keys, paused, setBy, ...settings }: LimitSettings): LimitSettings {
   const has = (members: object | undefined) => members && Object.keys(members).length > 0;
-  return { ...settings, ...(has(keys) && { keys }), ...(has(paused) && { paused }) };
+  return {
+    ...settings,
+    ...(has(keys) && { keys }),
+    ...(has(paused) && { paused }),
+    ...(has(setBy) && { setBy }),
+  };
 }
 
 /** @throws LimitConflictError (`LIMIT_CONFLICT`) when a limit is stored with another kind. */

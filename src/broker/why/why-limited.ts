@@ -15,10 +15,11 @@ import { isTaskName } from "../../task/keys/names.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { listNodePermits, type NodePermit, nodePermitText } from "../../task/nodes/node-permits.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
-import type { LimitPause, LimitRecord } from "../../task/records/limit-record.ts";
+import type { LimitPause, LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import type { Budget } from "../limits/budget.ts";
 import type { BudgetLimit } from "../limits/budget-cache.ts";
 import { readLimit } from "../limits/limit-settings.ts";
+import { loweredByHand } from "../limits/lowered.ts";
 import { pauseOf } from "../limits/pauses.ts";
 import type { PermitCache } from "../limits/permit-cache.ts";
 import { readPermitCache } from "../limits/permits-of.ts";
@@ -56,11 +57,15 @@ export async function whyLimited(
     if (pause) return pauseReason(limit, pause, settings?.paused?.[""] === pause, now);
     const cache = await readPermitCache(store, [limit]);
     const [budget] = cache.budgetsOf([limit]);
-    if (budget) return whyBudget(cache.budgets.stored(budget, now), budget, task);
+    const lowered = loweredText(settings, limit);
+    if (budget) return whyBudget(cache.budgets.stored(budget, now), budget, task, lowered);
     const obstacle = cache.obstacle([limit], now);
     if (!obstacle) return undefined;
-    const describe = (holders: readonly LimitHolder[]) =>
-      fullReason(cache, limit, holders, task.tasksAhead, obstacle.until - now, settings?.soleKey);
+    const leftMs = obstacle.until - now;
+    const describe = (holders: readonly LimitHolder[]) => {
+      const full = fullReason(cache, limit, holders, task.tasksAhead, leftMs, settings?.soleKey);
+      return { ...full, text: full.text + lowered };
+    };
     if (limit.kind !== "starts") return whyFull(store, now, task, limit, describe, deadlocks);
     // A rate limit (`starts`) has no holders, unless its kind has changed since the enqueue.
     return describe(cache.inForce(limit).kind === "starts" ? [] : await holdersOf(store, limit));
@@ -193,6 +198,13 @@ function fullReason(
   return because("limit", text, `etask limits get ${name}`, about);
 }
 
+/** Ends the sentence about a full limit, if a person has lowered it. */
+function loweredText(settings: LimitSettings | undefined, limit: LimitRecord): string {
+  const lowered = loweredByHand(settings, limit);
+  if (!lowered) return "";
+  return `; it was lowered from ${numberText(limit)} by ${lowered.by ?? "hand"}`;
+}
+
 function aheadText(count: number): string {
   return count === 0 ? "" : `; ${count} ${count === 1 ? "is" : "are"} ahead of it in line`;
 }
@@ -212,7 +224,12 @@ function whyLimitOf({ name, key }: { name: string; key?: string | undefined }): 
   return key === undefined ? { name } : { name, key: keyText(key) };
 }
 
-function whyBudget(budget: Budget, { name, key, cost }: BudgetLimit, task: LimitedTask) {
+function whyBudget(
+  budget: Budget,
+  { name, key, cost }: BudgetLimit,
+  task: LimitedTask,
+  lowered: string,
+) {
   const { rate, now, used } = budget;
   const isOver = cost > rate.count;
   const count = isOver ? cost : Math.min(COST_MAX, 2 * rate.count);
@@ -221,7 +238,7 @@ function whyBudget(budget: Budget, { name, key, cost }: BudgetLimit, task: Limit
   const whose = about.key === undefined ? "" : ` for ${about.key}`;
   const allows = `${name} allows ${rate.count} per ${durationText(rate.perMs)}${whose}`;
   if (isOver) {
-    const text = `It costs ${cost}, but budget ${allows}`;
+    const text = `It costs ${cost}, but budget ${allows}${lowered}`;
     const reason = because("over-budget", text, CHANGES.raiseBudget(about, starts), about);
     return withStep(reason, TASK_STEPS.raiseBudget());
   }
@@ -233,6 +250,6 @@ function whyBudget(budget: Budget, { name, key, cost }: BudgetLimit, task: Limit
   const turn = next
     ? `task ${next.id} is next, and costs ${next.cost}`
     : `there is room in ${ageText(leftMs + 999)}`;
-  const text = `${usage}; ${turn}${aheadText(task.tasksAhead)}`;
+  const text = `${usage}; ${turn}${aheadText(task.tasksAhead)}${lowered}`;
   return because("limit", text, `etask limits get ${name}`, about);
 }

@@ -45,6 +45,7 @@ interface LimitFieldTypes extends FieldTypes {
   readonly cost: number;
   readonly numbersByKey: Readonly<Record<string, LimitNumber>>;
   readonly pausesByKey: Readonly<Record<string, LimitPause>>;
+  readonly authorsByKey: Readonly<Record<string, string>>;
 }
 
 const LIMIT_NUMBER = { count: "count", perMs: "perMs?" } as const;
@@ -70,6 +71,8 @@ const LIMIT_SETTINGS = {
   keys: "numbersByKey?",
   /** Pauses, for single keys or under `""` for all. */
   paused: "pausesByKey?",
+  /** Who has last set a number, for single keys or under `""` for the limit. */
+  setBy: "authorsByKey?",
   /**
    * The only key that tasks use. People see and set its number as that of the limit. The limit's
    * own number then stands for no limit.
@@ -163,6 +166,7 @@ const VALIDATORS: Validators<LimitFieldTypes> = {
   perMs: (value) => Number(value) > 0,
   numbersByKey: (value) => Object.values(Object(value)).every((each) => isLimitNumber(each)),
   pausesByKey: (value) => Object.values(Object(value)).every((each) => isPause(each)),
+  authorsByKey: (value) => Object.values(Object(value)).every((each) => typeof each === "string"),
 };
 
 const isLimitNumber = typeGuardFor(VALIDATORS, LIMIT_NUMBER);
