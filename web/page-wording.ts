@@ -6,7 +6,6 @@ const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/, and --rerun STEP for /g, ", and "],
   [/, or add --from[ =](.+) to repeat it and /g, ", or retry from $1 to repeat it and "],
   [/\b[Aa] cancel of (\S+) with --no-undo/g, '"End without undos" on $1'],
-  [/"etask tasks retry \S+ --accept-code --dry-run"/g, '"Accept code"'],
   [/: etask tasks resolve \S+(?: --step STEP)? --result JSON/g, "."],
   [/, so the command only shows the plan/g, ", so check the plan before you resolve it"],
 ];

@@ -52,6 +52,8 @@ export interface Concern {
   readonly list?: ConcernList | undefined;
   /** The id of its task, if it is about only one. */
   readonly task?: string | undefined;
+  /** What people know one of its tasks by, such as the name of a job of `etask/bullmq`. */
+  readonly label?: string | undefined;
   readonly since?: string | undefined;
   readonly advice: string | undefined;
   /** The command of the advice, complete and quoted for a POSIX shell; absent if there is none. */

@@ -27,6 +27,7 @@ import { checkLasting } from "./lasting.ts";
 import { checkLostWrites } from "./lost-writes.ts";
 import { withNodeOutages } from "./node-outages.ts";
 import { checkDownNodes, checkNodes } from "./nodes.ts";
+import { checkOutdatedWorkers } from "./outdated-workers.ts";
 import { refusalFindings } from "./postgres.ts";
 import { checkStuckRequests } from "./requests.ts";
 import { checkRestarts } from "./restarts.ts";
@@ -146,6 +147,7 @@ export async function checkWork(
     ...firstFindings(errorsFirst(others), "group"),
     ...firstFindings(pauses, "queue"),
     ...firstFindings(schedules, "schedule"),
+    ...firstFindings(await checkOutdatedWorkers(context, workers), "release"),
   ];
   const waiting = queues.reduce((sum, queue) => sum + queue.waiting, 0);
   const more = running.complete ? "" : " (more are running)";

@@ -9,7 +9,6 @@
 import { mapConcurrent } from "../base/async/map-concurrent.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice, hangAdvice } from "../broker/why/cancel-advice.ts";
-import { CHANGES, type CheckedRemedy } from "../broker/why/changes.ts";
 import { aboutGroup, withoutStep, withRemedy } from "../broker/why/reason.ts";
 import { SLOW_TASK_RULES } from "../broker/why/rules.ts";
 import type { ProblemStatement } from "../broker/why/statement.ts";
@@ -17,7 +16,6 @@ import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { sampleSize } from "../store/sampling.ts";
-import type { Store } from "../store/store.ts";
 import { followedTasks } from "../task/read/followed.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -44,8 +42,6 @@ import { checkUnknownTypes } from "./unknown-types.ts";
 const READS_MAX = { full: 200, small: 40 };
 /** Scheduled tasks in each page of their sample. */
 const PAGE = { full: 200, small: 20 };
-/** Most tasks that one command cancels. */
-const CANCELS_MAX = 10;
 /** A task that has run for less than the shortest allowed `warnAfter` cannot be late. */
 const WARN_AFTER_MS_MIN = 1_000;
 
@@ -117,9 +113,7 @@ async function lateFinding(
   const isSilent = reason.code === "worker-silent";
   const adviceFor = code === "running" ? hangAdvice : cancelAdvice;
   const stuck = rule.cancels && !isSilent ? await adviceFor(store, task) : undefined;
-  const cancels = stuck !== undefined && !stuck.instead;
   const isSeveral = lateTasks.length > 1;
-  const bulkCancel = cancels && isSeveral ? await cancelOfAll(store, lateTasks) : undefined;
   const oldest = `${isSeveral ? "the oldest " : ""}for ${ageText(now - since)}`;
   const tasksAre = countedWithVerb(lateTasks.length, `${spec.name} task`);
   const wait =
@@ -147,9 +141,7 @@ async function lateFinding(
   const advisedReason = withRemedy(reason, stuck?.remedy ?? defaultRemedy);
   const usualStep = isSilent ? undefined : rule.step?.(stuck?.cautions.at(-1), !spec.ownWorker);
   const step = stuck?.instead ?? usualStep;
-  const ownAdvice = stuck
-    ? advise(step, bulkCancel ?? advisedReason)
-    : adviceOfReason(advisedReason, step);
+  const ownAdvice = stuck ? advise(step, advisedReason) : adviceOfReason(advisedReason, step);
   const runningTasks = code === "running" ? lateTasks : [];
   const explains = runningTasks.map((each): Trait[] => [`stalled behind ${each.task.id}`]);
   // A wait for a signal or a snooze does not end when other tasks of its type move again.
@@ -163,17 +155,4 @@ async function lateFinding(
     reason: advisedReason,
     [INTERNAL]: { traits, explains, ...(spec.labelField && { hasLabel: true }) },
   };
-}
-
-/** One command for the oldest tasks, if several of them can be cancelled without hitting others. */
-async function cancelOfAll(
-  store: Store,
-  lateTasks: readonly LateTask[],
-): Promise<CheckedRemedy | undefined> {
-  const harmless = await mapConcurrent(lateTasks.slice(0, CANCELS_MAX), async ({ task }) =>
-    (await cancelAdvice(store, task)).cautions.length === 0 ? [task.id] : [],
-  );
-  const ids = harmless.flat();
-  const includesOldest = ids[0] === lateTasks[0]?.task.id;
-  return ids.length > 1 && includesOldest ? CHANGES.cancelAllOverdue(ids) : undefined;
 }

@@ -26,6 +26,8 @@ interface EndedGroup {
   readonly hasFailedUndos: boolean;
   /** The newest has started an `onFailed` hook. */
   readonly hasHooks: boolean;
+  /** The next step, if the newest may be crashing its workers. */
+  readonly crash: AdvisedStep | undefined;
 }
 
 /**
@@ -33,11 +35,11 @@ interface EndedGroup {
  * even if only one task has ended so far, so that it also covers later failures.
  */
 export function endedAdvice(
-  { filter, isMixed, needsCheck, hasSteps, hasFailedUndos, hasHooks }: EndedGroup,
+  { filter, isMixed, needsCheck, hasSteps, hasFailedUndos, hasHooks, crash }: EndedGroup,
   examples: readonly WhyReason[],
 ): { readonly advice: Advice; readonly incident: Incident } {
-  const adviseInspection = (step: AdvisedStep, command?: WhyReason | ReadOnlyCommand) => ({
-    advice: advise(step, command ?? listCommand(filter)),
+  const adviseInspection = (step: AdvisedStep) => ({
+    advice: advise(step, listCommand(filter)),
     incident: { filter, mayRetry: false },
   });
   if (needsCheck || examples.some((why) => why[NEEDS_CHECK])) {
@@ -46,13 +48,16 @@ export function endedAdvice(
   // Expired work was not meant to run late, and its retry would hold up fresh tasks.
   if (filter.state === "expired") return adviseInspection(TASK_STEPS.reviewExpired(hasHooks));
   if (isMixed) return adviseInspection(TASK_STEPS.askWhy("Their errors differ"));
+  if (crash) return adviseInspection(crash);
   if (filter.reason === "invalid") {
     if (filter.error === "INVALID_INPUT") return adviseInspection(TASK_STEPS.correctInputs());
     return adviseInspection(TASK_STEPS.askWhy("A retry helps only after a fix"));
   }
-  // The bulk retry would skip tasks whose retry has a warning.
-  const exampleWithWarning = examples.find(({ fix }) => fix?.action === "retry" && fix.dryRun);
-  if (exampleWithWarning) return adviseInspection(TASK_STEPS.checkPlans(), exampleWithWarning);
+  if (examples.some(({ fix }) => fix?.action === "retry" && fix.dryRun)) {
+    const advice = advise(TASK_STEPS.retryWarned(hasHooks), CHANGES.retryWarned(filter));
+    // The retry in the last post would skip them.
+    return { advice, incident: { filter, mayRetry: false } };
+  }
   // An example without a command has been removed or lost its unique key, so it is ignored.
   if (examples.some(({ command, fix }) => command && fix?.action !== "retry")) {
     return adviseInspection(TASK_STEPS.askWhy("A plain retry does not help"));
@@ -68,8 +73,9 @@ export function endedAdvice(
 
 /** The advice to retry the tasks of an incident, or else to list them. */
 export function incidentAdvice({ filter, mayRetry }: Incident): string {
-  // compat(data): older releases stored `mayRetry` for expired tasks too.
-  if (!mayRetry || filter.state === "expired") return `To list them, run: ${listCommand(filter)}`;
+  // compat(data): older releases stored `mayRetry` for expired tasks and for crashes too.
+  const isUnsafe = filter.state === "expired" || filter.error === "WORKER_LOST";
+  if (!mayRetry || isUnsafe) return `To list them, run: ${listCommand(filter)}`;
   return `To retry them, run: ${CHANGES.retryIncident(filter).remedy}`;
 }
 

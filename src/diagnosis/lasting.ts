@@ -57,7 +57,7 @@ const TEXTS_BY_CODE = {
   "hook-missing": {
     what: "did not run, because no worker has that onFailed",
     step: TASK_STEPS.replaceHook,
-    remedy: CHANGES.cancelMissingHook,
+    remedy: why,
     ifRemoved: "Do the work of the hook yourself",
   },
 } as const;
@@ -115,7 +115,7 @@ function findingOf({ now, see }: CheckContext, found: StoredFinding): Finding {
   };
   const help = task
     ? advise(step(task), remedy(id))
-    : advise(TASK_STEPS.finishByHand(ifRemoved), CHANGES.dismissFinding(id));
+    : advise(TASK_STEPS.finishByHand(ifRemoved), "etask findings list");
   // A hook is part of its task's code, so it counts as that type.
   const type = taskNameOfHook(name) ?? name;
   const traits = view

@@ -26,17 +26,25 @@ export async function explainSignalWait(
   tasks: readonly StoredTask[],
 ): Promise<{ readonly cause: string; readonly advice?: AdviceFields } | undefined> {
   const awaitedBy = ({ state }: StoredTask) => state?.asleep?.signals ?? [];
-  const signal = tasks[0] && awaitedBy(tasks[0]).find((name) => !isCallbackSignal(name));
+  const awaited = tasks[0] ? awaitedBy(tasks[0]).filter((name) => !isCallbackSignal(name)) : [];
+  const [signal] = awaited;
   if (signal === undefined) return undefined;
-  const cause = `The signal ${shown(signal)} has not arrived`;
+  const isOnly = awaited.length === 1;
+  const cause = isOnly
+    ? `The signal ${shown(signal)} has not arrived`
+    : `The signals ${firstFew(awaited.map(shown), 5)} have not arrived`;
   const waiting = tasks.filter((task) => awaitedBy(task).includes(signal));
   for (const task of waiting.slice(0, TASKS_MAX)) {
     const unread = (await readUnread(store, task.id, SIGNALS_MAX)).map(({ name }) => name);
     const names = [...new Set(unread)].filter((name) => !awaitedBy(task).includes(name)).sort();
     if (names.length === 0) continue;
+    const advice = advise(
+      TASK_STEPS.correctSignalName(signal),
+      CHANGES.sendSignal(task.id, signal),
+    );
     return {
       cause: `${cause}, but there are unread signals named ${firstFew(names.map(shown), 5)}`,
-      advice: advise(TASK_STEPS.correctSignalName(signal), CHANGES.sendSignal(task.id, signal)),
+      ...(isOnly && { advice }),
     };
   }
   return { cause };

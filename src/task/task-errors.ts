@@ -191,7 +191,7 @@ export class ReplacedTooLateError extends EtaskError implements FailureHints {
   constructor(id: string, earlier: string) {
     super(
       `The task did not start: it replaces task ${earlier}, which may have done its work despite ` +
-        `the cancel. Check what that task did. To run this one anyway: etask tasks retry ${id}`,
+        `the cancel. Check what that task did before you retry task ${id}.`,
     );
   }
 }

@@ -53,11 +53,16 @@ function linkOf(alike: Alike): string {
 }
 
 function Headline({ of: alike }: { readonly of: Alike }) {
-  const [{ text, headline = text, list }] = alike;
+  const [{ text, headline = text, list, label }] = alike;
   const count = alike.reduce((sum, { subject }) => sum + (subject?.count ?? 1), 0);
   const total = list ? `${tasksText(count)} in all` : `and ${alike.length - 1} more like it`;
   const end = alike.length > 1 ? ` (${total}).` : ".";
-  return <a href={linkOf(alike)}>{shortId(headline).replace(/\.$/, end)}</a>;
+  return (
+    <>
+      <a href={linkOf(alike)}>{shortId(headline).replace(/\.$/, end)}</a>
+      {label && <span class="faint"> {count === 1 ? label : `Such as ${label}`}</span>}
+    </>
+  );
 }
 
 /** Leads to the task of a finding, or to a list of the tasks of all. */

@@ -4,11 +4,9 @@ import { act } from "../acting.ts";
 import { ask } from "../answers.ts";
 import { RETRY } from "../parts/bulk.tsx";
 import { actOnMatching } from "../parts/bulk-matching.ts";
-import { cancelTask } from "../parts/cancel-task.ts";
 import { confirm } from "../parts/confirm.tsx";
 import { retryTask } from "../parts/retry-plan.tsx";
 import { confirmDrain } from "./nodes.tsx";
-import { removeSchedule } from "./schedules.tsx";
 
 /** It always asks first, because a card can change under the pointer. */
 export async function confirmRemedy(remedy: NonNullable<Concern["remedy"]>): Promise<void> {
@@ -17,17 +15,11 @@ export async function confirmRemedy(remedy: NonNullable<Concern["remedy"]>): Pro
       const { task } = await ask("task", { id: remedy.task });
       return retryTask(task, { alwaysAsks: true, isDangerous: remedy.dangerous });
     }
-    case "cancel": {
-      const { task, hasSteps = false } = await ask("task", { id: remedy.task });
-      return cancelTask(task, hasSteps);
-    }
     case "retryMany":
       return actOnMatching(remedy.filter, RETRY, remedy.dangerous);
     case "drainAgent":
     case "resumeAgent":
       return confirmDrain(remedy.agent, remedy.action === "resumeAgent");
-    case "removeSchedule":
-      return removeSchedule(remedy.schedule);
     case "resumeSchedule": {
       const { schedule } = remedy;
       const text = "It creates tasks again.";

@@ -217,7 +217,7 @@ function NextRuns({
 }
 
 /** Removes a schedule once the user has typed its name. */
-export async function removeSchedule(schedule: string, isUpserted = false): Promise<void> {
+async function removeSchedule(schedule: string, isUpserted = false): Promise<void> {
   const title = `Remove ${schedule}?`;
   const returns = isUpserted ? " It returns if the application's code upserts it again." : "";
   const text = `Tasks it has already created continue.${returns}`;

@@ -79,8 +79,7 @@ function retryActions(answer: TaskAnswer): Action[] {
   const needsCare = task.atMostOnce || fixes.some(({ dangerous }) => dangerous);
   const run = () => retryTask(task, { isDangerous: needsCare });
   if (task.state === "succeeded") return [{ label: "Run again", run, isDangerous: true }];
-  // With `from`, the danger lies in that step, which a plain retry keeps.
-  const repeatsWork = fixes.some(({ dangerous, from }) => dangerous && from === undefined);
+  const repeatsWork = fixes.some(({ dangerous }) => dangerous);
   const mayBeDone = (task.atMostOnce && task.attempt > 0) || resolveAdvice(answer) !== undefined;
   // A later task with the same unique key may have done the work.
   const needsCheck = needsCare || task.unique !== undefined;

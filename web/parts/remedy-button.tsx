@@ -9,11 +9,9 @@ type Remedy = NonNullable<Concern["remedy"]>;
 const BUTTONS: Readonly<Record<Remedy["action"], readonly [label: string, right: Right]>> = {
   retry: ["Retry", "retry"],
   retryMany: ["Retry all", "retry"],
-  cancel: ["Cancel task", "cancel"],
   drainAgent: ["Drain", "pause"],
   resumeAgent: ["Resume", "pause"],
   resumeSchedule: ["Resume", "schedules"],
-  removeSchedule: ["Remove", "schedules"],
 };
 
 /** Only what can be taken back is highlighted. A retry has to wait for a fix, and may do harm. */

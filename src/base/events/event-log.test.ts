@@ -64,7 +64,7 @@ test("event log: advised commands can be copied unchanged", () => {
   const stop = logEvents(logger);
   publish("etask:schedule:dropped", { schedule: "weekly", app: "shop" });
   stop();
-  expect(entry[0]).toContain("run: etask schedules remove weekly  ");
+  expect(entry[0]).toContain("run: etask schedules get weekly  ");
 });
 
 test("event log: a store that was replaced is reported once", async () => {

@@ -95,7 +95,7 @@ export async function planAcceptance(
   if (ifDivergence && !isDeepStrictEqual(ifDivergence, divergence)) {
     throw new ChangedSinceError(
       `Task ${id} is paused by another divergence than the given one; nothing was changed. To ` +
-        `see it, run: etask tasks retry ${id} --accept-code --dry-run`,
+        `see it, run: etask tasks why ${id}`,
       stateRevision,
     );
   }

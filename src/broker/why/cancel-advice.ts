@@ -4,14 +4,14 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import type { AdvisedStep } from "./advised-step.ts";
-import { CHANGES, type CheckedRemedy, type ReadOnlyCommand } from "./changes.ts";
+import type { ReadOnlyCommand } from "./changes.ts";
 import { OPERATING_STEPS } from "./operating-steps.ts";
 
 /** What to do about a task that seems stuck. */
 export interface StuckAdvice {
-  /** What else the remedy would affect. The gravest is the last. */
+  /** What else a cancel would affect. The gravest is the last. */
   readonly cautions: readonly string[];
-  readonly remedy: ReadOnlyCommand | CheckedRemedy;
+  readonly remedy: ReadOnlyCommand;
   /** The step to advise in place of a cancel. */
   readonly instead?: AdvisedStep;
 }
@@ -28,8 +28,8 @@ export async function hangAdvice(store: Store, task: StoredTask): Promise<StuckA
 
 /**
  * The advice to cancel a task that seems stuck, with cautions about the other tasks that this would
- * affect. If the task or an ancestor has undos, a cancel may run them, which cannot be taken back.
- * Then the remedy only shows that workflow's steps.
+ * affect. The task may only be slow, so the remedy just shows it, or the steps that a cancel would
+ * undo.
  */
 export async function cancelAdvice(store: Store, task: StoredTask): Promise<StuckAdvice> {
   const { id, spec, state } = task;
@@ -40,7 +40,7 @@ export async function cancelAdvice(store: Store, task: StoredTask): Promise<Stuc
   if (parent) cautions.push(`Cancelling ${id} fails workflow ${parent}, unless that handles it`);
   const tree = [...(await readOutlines(store, ancestors)), task];
   const withUndos = tree.find((each) => each?.state?.undo);
-  if (!withUndos) return { cautions, remedy: CHANGES.cancelOverdue(id) };
+  if (!withUndos) return { cautions, remedy: `etask tasks get ${id}` };
   const undos =
     `After a cancel, workflow ${withUndos.id} undoes its finished steps, for every tenant that ` +
     "has one, so check them first";

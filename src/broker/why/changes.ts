@@ -8,6 +8,9 @@
  * case stages the problem, and runs the command as it is printed. The command must do what it
  * promises, repeat no effect that the user has guarded, and end no healthy task. If a change cannot
  * be shown to be safe, suggest a read-only command instead.
+ *
+ * A command must be safe for a reader who does not understand it, also without its `--dry-run`. So
+ * none accepts code, repeats a step that has succeeded, cancels, removes or dismisses.
  */
 import { shellOption, shellWord } from "../../base/text/shell-word.ts";
 import { durationText } from "../../base/time/duration.ts";
@@ -18,7 +21,7 @@ export type ReadOnlyCommand =
   | `etask tasks ${"get" | "why" | "tree" | "log" | "list" | "failed"} ${string}`
   | `etask ${"agents" | "limits" | "schedules"} get ${string}`
   | `etask ${"agents" | "workers" | "findings"} list${string}`
-  | `etask ${string} --dry-run`
+  | `etask store ${"repair" | "upgrade"} --dry-run`
   | `etask worker --app FILE${string}`
   | "etask workers lost"
   | "etask store review"
@@ -44,8 +47,8 @@ export function template(remedy: ReadOnlyCommand, command?: ReadOnlyCommand): Ch
   return withPlaceholder(remedy, command);
 }
 
-/** Shows the plan of a retry. `dangerous`: that retry would repeat work. */
-export function retryPlan(task: string, how?: { from?: string; dangerous?: true }): CheckedRemedy {
+/** Shows the plan of a retry. `dangerous`: that retry would repeat work, and is refused. */
+export function retryPlan(task: string, how?: { dangerous: true }): CheckedRemedy {
   return operation({ action: "retry", task, ...how, dryRun: true });
 }
 
@@ -57,6 +60,9 @@ export const CHANGES = {
     withPlaceholder(`etask tasks retry ${task} --input JSON`, `etask tasks get ${task}`),
   retryIncident: (filter: EndedSelection): CheckedRemedy =>
     operation({ action: "retryMany", filter }),
+  /** Shows the warnings of the tasks' plans, and retries those tasks only if the user accepts. */
+  retryWarned: (filter: EndedSelection): CheckedRemedy =>
+    operation({ action: "retryMany", filter, dangerous: true }),
   retryStepsNow: (task: string): CheckedRemedy => operation({ action: "retry", task }),
   retryUndos: (task: string): CheckedRemedy => operation({ action: "retry", task }),
   retryHook: (task: string): CheckedRemedy => operation({ action: "retry", task }),
@@ -72,12 +78,6 @@ export const CHANGES = {
       `etask tasks signal ${task} ${shellWord(signal)} --value JSON`,
       `etask tasks tree ${task}`,
     ),
-  cancelOverdue: (task: string): CheckedRemedy => operation({ action: "cancel", task }),
-  /** Has no `fix`, because a button of the dashboard cancels only one task. */
-  cancelAllOverdue: (tasks: readonly string[]): CheckedRemedy =>
-    command(`etask tasks cancel ${tasks.join(" ")}`),
-  cancelMissingHook: (task: string): CheckedRemedy => operation({ action: "cancel", task }),
-  dismissFinding: (task: string): CheckedRemedy => command(`etask findings dismiss ${task}`),
   resumeQueue: (queue: string): CheckedRemedy => command(`etask queues resume ${queue}`),
   resumeLimit: (limit: LimitTarget): CheckedRemedy =>
     command(`etask limits resume ${limitWords(limit)}`),
@@ -89,8 +89,6 @@ export const CHANGES = {
   resumeAgent: (agent: string): CheckedRemedy => operation({ action: "resumeAgent", agent }),
   resumeSchedule: (schedule: string): CheckedRemedy =>
     operation({ action: "resumeSchedule", schedule }),
-  removeDroppedSchedule: (schedule: string): CheckedRemedy =>
-    operation({ action: "removeSchedule", schedule }),
   correctDelay: (task: string, delayMs: number): CheckedRemedy =>
     command(`etask tasks edit ${task} --in ${durationText(delayMs)}`),
   correctSchedule: (schedule: string): CheckedRemedy =>

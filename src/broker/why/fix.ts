@@ -18,17 +18,19 @@ export type Fix =
   | {
       readonly action: "retry";
       readonly task: string;
-      /** The step from which it runs again. */
-      readonly from?: string;
       /** Its plan should be checked first. */
       readonly dryRun?: true;
       /** It repeats work that may not be safe to do twice. */
       readonly dangerous?: true;
     }
-  | { readonly action: "retryMany"; readonly filter: EndedSelection; readonly dangerous?: true }
-  | { readonly action: "cancel"; readonly task: string }
+  | {
+      readonly action: "retryMany";
+      readonly filter: EndedSelection;
+      /** Their plans have warnings, which the user is asked to accept. */
+      readonly dangerous?: true;
+    }
   | { readonly action: "drainAgent" | "resumeAgent"; readonly agent: string }
-  | { readonly action: "resumeSchedule" | "removeSchedule"; readonly schedule: string };
+  | { readonly action: "resumeSchedule"; readonly schedule: string };
 
 /** What the command of a finding does. */
 export type FindingRemedy = Fix;
@@ -36,23 +38,19 @@ export type FindingRemedy = Fix;
 /** The command that carries out a fix, quoted for a POSIX shell. */
 export function fixCommand(fix: Fix): string {
   switch (fix.action) {
-    case "retry": {
-      const from = fix.from === undefined ? "" : ` ${shellOption("--from", fix.from)}`;
-      return `etask tasks retry ${fix.task}${from}${fix.dryRun ? " --dry-run" : ""}`;
-    }
-    case "retryMany":
+    case "retry":
+      return `etask tasks retry ${fix.task}${fix.dryRun ? " --dry-run" : ""}`;
+    case "retryMany": {
       // It also selects tasks that no sample has seen, such as those that have yet to fail.
-      return `etask tasks retry ${selectionText(fix.filter)} --skip-warnings --skip-cautions`;
-    case "cancel":
-      return `etask tasks cancel ${fix.task}`;
+      const skips = fix.dangerous ? "" : " --skip-warnings --skip-cautions";
+      return `etask tasks retry ${selectionText(fix.filter)}${skips}`;
+    }
     case "drainAgent":
       return `etask agents drain ${shellWord(fix.agent)}`;
     case "resumeAgent":
       return `etask agents resume ${shellWord(fix.agent)}`;
     case "resumeSchedule":
       return `etask schedules resume ${shellWord(fix.schedule)}`;
-    case "removeSchedule":
-      return `etask schedules remove ${shellWord(fix.schedule)}`;
   }
 }
 

@@ -18,6 +18,7 @@ export interface QueueRelease {
   readonly release: string;
 }
 
+const SEE_SCHEDULE = ". To see the schedule, run:";
 const FOR_WORKERS = ". For the workers, run:";
 
 function releaseCaution(known: readonly QueueRelease[]): string {
@@ -126,9 +127,18 @@ export const OPERATING_STEPS = {
     advisedStep("Fix what holds up its last run, or schedule it less often", {
       connector: ". For the cause, run:",
     }),
-  removeSchedule: (): AdvisedStep => advisedStep("If that was intended, remove the schedule"),
-  declareOrRemoveSchedule: (): AdvisedStep =>
-    advisedStep("Start a worker that declares the schedule, or remove it if it is obsolete"),
+  removeSchedule: (): AdvisedStep =>
+    advisedStep("If no program of the app declares it any more, remove the schedule", {
+      connector: SEE_SCHEDULE,
+    }),
+  declareSchedule: (): AdvisedStep =>
+    advisedStep("If it is still needed, start a worker that declares it, and it catches up", {
+      connector: SEE_SCHEDULE,
+    }),
+  replaceOldWorkers: (): AdvisedStep =>
+    advisedStep("Finish the deploy, or if both releases must run, give them the same schedules", {
+      connector: FOR_WORKERS,
+    }),
   passOptions: (options: readonly string[]): AdvisedStep =>
     advisedStep(`Pass these options in the SQL call: ${options.join(", ")}`),
 

@@ -1,6 +1,7 @@
 /**
- * Explains for `why` how a task has ended, and normally suggests a retry if it has not succeeded.
- * `why-retry.ts` later checks whether that retry is safe.
+ * Explains for `why` how a task has ended, and normally suggests a retry if it has failed.
+ * `why-retry.ts` later checks whether that retry is safe. Work that was cancelled or has expired
+ * was not meant to run any more, so it gets no retry.
  */
 import { byWhom } from "../../base/text/by-whom.ts";
 import { counted } from "../../base/text/counted.ts";
@@ -12,7 +13,7 @@ import { currentState } from "../../task/records/current.ts";
 import type { FailReason } from "../../task/records/entry-records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { isRefusedResult } from "../retry/done-work.ts";
-import { CHANGES, retryPlan } from "./changes.ts";
+import { CHANGES } from "./changes.ts";
 import { because, type WhyReason, withDetails, withError } from "./reason.ts";
 
 /** Completes "It failed because …" for each stored reason. */
@@ -35,7 +36,7 @@ export function whyEnded(
 ): WhyReason {
   const end = currentState(spec, state);
   const ago = `${ageText(now - end.at)} ago`;
-  const retry = CHANGES.retryTask(id);
+  const show = `etask tasks get ${id}` as const;
   const hook = redacted.hook ? ` (its onFailed hook is task ${redacted.hook})` : "";
   switch (end.state) {
     case "succeeded":
@@ -44,20 +45,19 @@ export function whyEnded(
       return because("succeeded", `It succeeded ${ago}, in attempt ${end.attempt}`);
     case "cancelled": {
       const text = `It was cancelled ${ago}${byWhom(redacted.cancel ?? {})}`;
-      const reason = because("cancelled", text, retry);
+      const reason = because("cancelled", text, show);
       return end.cancel?.forced ? withDetails(reason, [NOT_STOPPED]) : reason;
     }
     case "expired":
-      return because("expired", `It expired ${ago}: it was not started in time${hook}`, retry);
+      return because("expired", `It expired ${ago}: it was not started in time${hook}`, show);
     default: {
       if (spec.replace && end.error?.code === "REPLACED_TOO_LATE") {
         const text = `It failed ${ago}, before its handler was called`;
-        const reason = because("failed", text, retryPlan(id, { dangerous: true }));
-        return withError(reason, redacted.error);
+        return withError(because("failed", text, show), redacted.error);
       }
       const why = failedBecause(end);
       const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}`;
-      const remedy = isOutcomeUnknown(end.error) ? (`etask tasks get ${id}` as const) : retry;
+      const remedy = isOutcomeUnknown(end.error) ? show : CHANGES.retryTask(id);
       const reason = withError(because("failed", text, remedy), redacted.error);
       return { ...reason, text: `${reason.text}${hook}` };
     }
@@ -67,6 +67,8 @@ export function whyEnded(
 function failedBecause({ reason = "error", error }: StateRecord): string {
   if (error?.code === "OUTCOME_UNKNOWN") return "it was interrupted";
   if (isRefusedResult(error)) return "its handler ran, but its result was refused";
+  // The error of a step is final for its workflow, even if the step has only run out of attempts.
+  if (reason === "no-retry" && error?.code === "STEP_FAILED") return "a step has failed";
   if (reason !== "invalid" || error?.code === "INVALID_INPUT") return FAILED[reason];
   return error?.code === "RECORD_MALFORMED"
     ? "one of its records is damaged"

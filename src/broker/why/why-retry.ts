@@ -116,16 +116,10 @@ async function adviceFor(
 
 /** The advice that follows from how the task has ended. */
 function adviceByEnd(task: StoredTask): RetryAdvice | undefined {
-  const { id, spec, state } = task;
+  const { id, state } = task;
   const hasInvalidInput = state?.error?.code === "INVALID_INPUT" && !hasSteps(state);
-  if (hasInvalidInput && !mayHaveDoneWork(task)) {
-    return { sentences: [], step: TASK_STEPS.correctInput(), remedy: CHANGES.retryWithInput(id) };
-  }
-  // `ending` is set when a workflow begins to undo its steps.
-  const wasCancelledAndUndone = state?.state === "cancelled" && spec.ending;
-  if (!wasCancelledAndUndone) return undefined;
-  const sentences = ["The cancel is complete, and a retry would do its work after all"];
-  return { sentences, step: TASK_STEPS.checkPlan(), remedy: retryPlan(id) };
+  if (!hasInvalidInput || mayHaveDoneWork(task)) return undefined;
+  return { sentences: [], step: TASK_STEPS.correctInput(), remedy: CHANGES.retryWithInput(id) };
 }
 
 /** The advice that follows from the plan of a retry. */
@@ -154,8 +148,8 @@ async function adviceByPlan(
     const step = TASK_STEPS.checkOutcome("it");
     return { sentences, step, remedy: CHANGES.resolveTask(id), needsCheck };
   }
-  // Both remedies may repeat work that has succeeded, so they only show the plan.
   const step = TASK_STEPS.checkPlan();
+  const remedy = warnings.length > 0 ? retryPlan(id, { dangerous: true }) : retryPlan(id);
   const planFromStep = needsFrom !== undefined && (await planFrom(store, task, needsFrom));
   if (planFromStep) {
     const choice =
@@ -163,11 +157,11 @@ async function adviceByPlan(
       `otherwise it needs new results, from ${shown(needsFrom)} or an earlier step. ` +
       "That repeats the step and all later ones, with their effects";
     const sentences = [...new Set([choice, ...warnings, ...planFromStep.warnings])];
-    const remedy = retryPlan(id, { from: needsFrom, dangerous: true });
+    // A retry from that step is not refused for the work that it repeats, so it is no remedy.
     return { sentences, step, remedy, needsCheck };
   }
   if (warnings.length === 0) return undefined;
-  return { sentences: warnings, step, remedy: retryPlan(id, { dangerous: true }), needsCheck };
+  return { sentences: warnings, step, remedy, needsCheck };
 }
 
 /** Plans a retry from a step; `undefined` if that would be refused, as for the loser of a race. */

@@ -27,7 +27,8 @@ export async function whySteps(
   { steps, until, waitsFor: stepName = "" }: TaskSummary,
 ): Promise<WhyReason> {
   const { on: [childId] = [], signals = [], next: plannedSteps = [] } = steps ?? {};
-  const signal = signals.find((name) => !isCallbackSignal(name));
+  const named = signals.filter((name) => !isCallbackSignal(name));
+  const [signal] = named;
   const events: string[] = [];
   if (childId !== undefined) {
     const child = await readTask(store, childId);
@@ -36,11 +37,14 @@ export async function whySteps(
     const ifMissing = isPlanned ? "not started yet" : "gone";
     events.push(`the end of ${childId}, which is ${childState ?? ifMissing}`);
   }
-  if (signal !== undefined) events.push(`signal ${signal}`);
+  events.push(...named.map((name) => `signal ${name}`));
   if (signals.some(isCallbackSignal)) events.push("a call with the token of its callback");
   if (until !== undefined) events.push(`a timer in ${leftText(until - now)}`);
-  const remedy =
-    signal === undefined ? (`etask tasks tree ${id}` as const) : CHANGES.sendSignal(id, signal);
+  // Of several signals, such as an approval and a refusal, none is the obvious one to send.
+  const isOnlySignal = signal !== undefined && named.length === 1;
+  const remedy = isOnlySignal
+    ? CHANGES.sendSignal(id, signal)
+    : (`etask tasks tree ${id}` as const);
   const waits = waitsText(stepName, steps);
   if (events.length === 0 && steps?.stopping) return because("steps", waits, remedy);
   const reason = because("steps", `${waits}; it resumes on ${events.join(", or ")}`, remedy);

@@ -9,8 +9,6 @@ import { leftoverTasks } from "../../task/read/leftover-tasks.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { isPaused } from "../../task/steps/paused.ts";
-import { readHistoryNotes } from "../../task/steps/step-record.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { because, type WhyCode, type WhyReason, withDetails, withStep } from "./reason.ts";
 import { TASK_STEPS } from "./task-steps.ts";
@@ -20,11 +18,10 @@ const READ_MAX = 1_000;
 /** Most descendants whose reasons are computed. */
 const EXPLAINED_MAX = 5;
 
-/** The code of the undos is missing or broken, so they could not run after a cancel either. */
-const NO_CODE: readonly WhyCode[] = ["unknown-kind", "replay-failed"];
 /** What holds up undos that are due. */
 const OBSTACLES: readonly WhyCode[] = [
-  ...NO_CODE,
+  "unknown-kind",
+  "replay-failed",
   "no-worker",
   "paused",
   "limit-paused",
@@ -43,9 +40,7 @@ export async function whyUndoBlocked(
   explain: (task: StoredTask) => Promise<readonly WhyReason[]>,
 ): Promise<readonly WhyReason[]> {
   const { id, state } = task;
-  if (isBlocked(task, reasons) && !(await getsToUndos(store, task))) {
-    return [noUndoHint(id, "Its undos")];
-  }
+  if (isBlocked(task, reasons)) return [noUndoHint(id, "Its undos")];
   if (!state || !hasSteps(state) || !cancelsSteps(state)) return [];
   let explained = 0;
   for await (const step of leftoverTasks(store, id, READ_MAX)) {
@@ -60,22 +55,11 @@ export async function whyUndoBlocked(
   return [];
 }
 
-/** Whether an open workflow has undos that cannot run now, or could not run after a cancel. */
+/** Whether a workflow has begun to undo its steps, and cannot go on. */
 function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolean {
-  if (!state?.undo || isFinal(state.state)) return false;
-  const hasAny = (codes: readonly WhyCode[]) => reasons.some(({ code }) => codes.includes(code));
-  if (!isUndoing(state)) return hasAny(NO_CODE);
-  return state.asleep?.failing !== undefined || hasAny(OBSTACLES);
-}
-
-/** Whether a workflow was paused after its handler had requested every step that has an undo. */
-async function getsToUndos(store: Store, { id, state }: StoredTask): Promise<boolean> {
-  if (!isPaused(state) || isUndoing(state)) return false;
-  // Should misuse keep a cancel from its undos after all, the hint comes then.
-  if (state?.error?.code === "STEP_MISUSED") return true;
-  const { diverged } = await readHistoryNotes(store, id);
-  const isCurrent = diverged?.is === "path" && diverged.takenAt === state?.takenAt;
-  return isCurrent && diverged.undosAtRisk.length === 0;
+  if (!state?.undo || isFinal(state.state) || !isUndoing(state)) return false;
+  const hasObstacle = reasons.some(({ code }) => OBSTACLES.includes(code));
+  return hasObstacle || state.asleep?.failing !== undefined;
 }
 
 /** Skipping undos leaves work in place, so the command only shows the steps. */

@@ -29,6 +29,7 @@ import { readHistoryNotes } from "../../task/steps/step-record.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { assessed } from "./assess.ts";
 import { CHANGES, type CheckedRemedy, retryPlan, template } from "./changes.ts";
+import { withCrashAdvice } from "./crashes.ts";
 import { HoldUpSearch } from "./hold-up.ts";
 import {
   because,
@@ -161,7 +162,10 @@ async function ownReasons(
     case "running":
       return whyRunning(store, now, task, redact, search);
     default:
-      return [whyEnded(now, task, redacted), ...(await whyAtNode(store, now, task, redacted))];
+      return [
+        await withCrashAdvice(store, task, whyEnded(now, task, redacted)),
+        ...(await whyAtNode(store, now, task, redacted)),
+      ];
   }
 }
 
@@ -234,10 +238,9 @@ async function whyOutcomeUnknown(
   return [{ ...withDetails(reason, [undone]), remedy: `${reason.remedy} --dry-run` }];
 }
 
+/** A resolve of the whole workflow would skip its remaining steps, so the command only reads. */
 function workflowAdvice(id: string): WhyReason {
-  const resolve = `etask tasks resolve ${id} --result JSON --dry-run` as const;
-  const remedy = template(resolve, `etask tasks tree ${id}`);
-  const reason = because("outcome-unknown", OUTCOME_UNKNOWN, remedy);
+  const reason = because("outcome-unknown", OUTCOME_UNKNOWN, `etask tasks tree ${id}`);
   return withStep(reason, TASK_STEPS.checkInterruptedStep(id));
 }
 

@@ -164,18 +164,15 @@ function previewNotes({ name, paused, declared, jitter }: ScheduleView): string[
 }
 
 function droppedText(names: readonly string[]): string {
-  return removalText("These schedules were removed from the code but are still running", names);
+  return namesText("These schedules were removed from the code but are still running", names);
 }
 
 function stoppedText(names: readonly string[]): string {
-  return removalText(
-    `These schedules have stopped, because no running worker declares them`,
-    names,
-  );
+  return namesText(`These schedules have stopped, because no running worker declares them`, names);
 }
 
-function removalText(text: string, names: readonly string[]): string {
-  return `${text}: ${firstFew(names)}. To remove one: etask schedules remove ${names[0]}`;
+function namesText(text: string, names: readonly string[]): string {
+  return `${text}: ${firstFew(names)}. To see one: etask schedules get ${names[0]}`;
 }
 
 function resumedText({ name, nextRun, declared }: ScheduleView): string {

@@ -5,11 +5,15 @@
  * servers and clocks are left out.
  */
 
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import type { Concern } from "../../client/overview-answer.ts";
 import { checkWork, type DiagnoseOptions, problemsIn } from "../../diagnosis/diagnose.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
+import { type Finding, INTERNAL } from "../../diagnosis/finding.ts";
 import { checkServers } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
+import { labelPart } from "../../task/read/label.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { listOf } from "./concern-list.ts";
 import type { ViewDeps } from "./view.ts";
 
@@ -34,12 +38,24 @@ export async function concernsOf(
     see,
     ...read,
   });
-  return problemsIn([
+  const problems = problemsIn([
     ...(isPast ? [] : await checkServers(app.checkedStore, clock)),
     // The time of a past revision is known too roughly to compare clocks with it.
     ...findings.filter(({ check }) => !isPast || check !== "clocks"),
     ...(await checkSpace(app.checkedStore, deps.now)),
-  ]).map(concernOf);
+  ]);
+  return mapConcurrent(problems, async (finding) => ({
+    ...concernOf(finding),
+    ...(await labelOfExample(deps, finding)),
+  }));
+}
+
+/** The label of the finding's task, such as the name of a job, if the reader may see it. */
+async function labelOfExample({ store, redact }: ViewDeps, finding: Finding) {
+  if (finding.task === undefined || !finding[INTERNAL]?.hasLabel) return {};
+  // A task that is damaged or cannot be decoded keeps its card.
+  const task = await readTask(store, finding.task).catch(() => undefined);
+  return labelPart(task && redact(viewOf(task)));
 }
 
 function sentenceOf(message: string, { code }: Finding): string {
@@ -66,8 +82,6 @@ function concernOf(finding: Finding): Concern {
   const headline = sentenceOf(finding.headline ?? message, finding);
   const cause = finding.cause && withPeriod(finding.cause);
   const brief = cause ? `${headline} ${cause}` : headline;
-  // The dashboard has no button for a retry from a given step, so omit that fix.
-  const remedy = finding.fix && "from" in finding.fix ? undefined : finding.fix;
   const singleTask =
     finding.subject?.count === 1 || finding.subject?.kind === "task" ? task : undefined;
   const subject = reason?.limit ? ["limit", reason.limit.name] : queue && ["queue", queue];
@@ -93,7 +107,7 @@ function concernOf(finding: Finding): Concern {
     link,
     ...(finding.command && { command: finding.command }),
     ...(brief !== text && { brief }),
-    ...(remedy && { remedy }),
+    ...(finding.fix && { remedy: finding.fix }),
     since: since?.toISOString(),
     reason,
     queue,

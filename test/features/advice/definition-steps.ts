@@ -54,7 +54,8 @@ export const DEFINITION_STEPS: OperatingCases<
   | "keepBeatRunning"
   | "endOverlap"
   | "removeSchedule"
-  | "declareOrRemoveSchedule"
+  | "declareSchedule"
+  | "replaceOldWorkers"
   | "passOptions"
 > = {
   listRest: {
@@ -179,20 +180,20 @@ export const DEFINITION_STEPS: OperatingCases<
       await stage.world.drive((await stage.world.app(tasks, options)).close());
       const app = await start(stage, "new", { name: "renamed" });
       await stage.skip("1m");
-      const { fix } = await advised(stage, "schedule-dropped", step());
-      expect(fix).toEqual({ action: "removeSchedule", schedule: "daily" });
+      const { command } = await advised(stage, "schedule-dropped", step());
+      expect(command).toBe("etask schedules get daily");
       await stage.world.drive(app.schedules.remove("daily"));
       await expectRuns(stage, "new");
     },
   },
 
-  declareOrRemoveSchedule: {
+  declareSchedule: {
     async "a deploy has renamed it"(stage, step) {
       await stage.world.drive((await start(stage, "old")).close());
       const app = await start(stage, "new", { name: "renamed" });
       await stage.skip("6m");
-      const { fix } = await advised(stage, "schedule-dropped", step());
-      expect(fix).toEqual({ action: "removeSchedule", schedule: "daily" });
+      const { command } = await advised(stage, "schedule-dropped", step());
+      expect(command).toBe("etask schedules get daily");
       await stage.world.drive(app.schedules.remove("daily"));
       await expectRuns(stage, "new");
       await expectGone(stage, "schedule-dropped");
@@ -205,6 +206,23 @@ export const DEFINITION_STEPS: OperatingCases<
       await start(stage, "run");
       await expectRuns(stage, "run");
       await expectGone(stage, "schedule-dropped");
+    },
+  },
+
+  replaceOldWorkers: {
+    async "a deploy has renamed a schedule, and missed a worker"(stage, step) {
+      const startRelease = (release: string, name: string) => {
+        const { tasks, options } = codeOf(stage, name, { name });
+        return deploy(stage, tasks, { release }, options);
+      };
+      const old = await startRelease("1", "old");
+      await stage.skip("1m");
+      await startRelease("2", "new");
+      await stage.skip("31m");
+      await advised(stage, "worker-outdated", step());
+      await stage.world.drive(old.close());
+      await expectRuns(stage, "new");
+      await expectGone(stage, "worker-outdated");
     },
   },
 

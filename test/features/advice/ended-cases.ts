@@ -3,7 +3,6 @@ import { expect } from "vitest";
 import { z } from "zod";
 import type { EndedSelection } from "../../../src/broker/why/fix.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
-import { again } from "../../../src/task/define/outcome.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { type Cases, coded } from "./cases.ts";
 import type { Stage } from "./stage.ts";
@@ -20,7 +19,7 @@ function payoutOf(stage: Stage) {
 }
 
 /** Charges, and then fails to ship. `undo` refunds. */
-function orderOf(stage: Stage, undo?: () => void) {
+export function orderOf(stage: Stage, undo?: () => void) {
   const charge = defineTask({
     name: "charge",
     atMostOnce: true,
@@ -36,6 +35,25 @@ function orderOf(stage: Stage, undo?: () => void) {
   return [order, charge] as const;
 }
 
+/** Fails in a way that only a retry with a warning can mend. */
+export async function failAfterHandling(stage: Stage, ids = ["a"]) {
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx: TaskContext) {
+      await ctx.step("charge", () => stage.effect("charge"));
+      try {
+        await ctx.step("record", () => stage.effect("record", coded("42703")));
+      } catch (error) {
+        await ctx.step("tell support", () => {});
+        throw error;
+      }
+    },
+  });
+  await stage.start([order]);
+  for (const id of ids) await order.delay(undefined, { id });
+  await stage.skip("1m");
+}
+
 async function incidentOf(stage: Stage, code: string) {
   const finding = await stage.finding(code);
   expect(stage.posts.join("\n")).toContain(finding.command);
@@ -46,12 +64,11 @@ export const ENDED: Cases<
   | "retryTask"
   | "retryWithInput"
   | "retryIncident"
+  | "retryWarned"
   | "retryUndos"
   | "retryHook"
-  | "cancelMissingHook"
   | "resolveTask"
   | "resolveStep"
-  | "dismissFinding"
 > = {
   retryTask: {
     async "a failed workflow"(stage, change) {
@@ -62,22 +79,6 @@ export const ENDED: Cases<
       stage.isBroken = false;
       await stage.follow(await stage.why("a"), change("a"));
       expect(stage.effects).toEqual(["charge", "ship", "ship"]);
-    },
-    async "a task with atMostOnce that ended before it began"(stage, change) {
-      const payout = payoutOf(stage);
-      const app = await stage.start([payout]);
-      stage.isBroken = false;
-      await app.queues.pause("default");
-      await payout.delay(undefined, { id: "expired", expiresIn: "2s" });
-      await payout.delay(undefined, { id: "cancelled" });
-      await app.tasks.cancel("cancelled");
-      await stage.skip("10s");
-      await app.queues.resume("default");
-      for (const id of ["expired", "cancelled"]) {
-        await stage.follow(await stage.why(id, id), change(id));
-        expect(await stage.stateOf(id)).toBe("succeeded");
-      }
-      expect(stage.effects).toEqual(["paid", "paid"]);
     },
   },
 
@@ -118,6 +119,23 @@ export const ENDED: Cases<
     },
   },
 
+  retryWarned: {
+    async "an outage, of which each workflow has told support"(stage, change) {
+      await failAfterHandling(stage, ["a", "b", "c"]);
+      const states = () => Promise.all(["a", "b", "c"].map((id) => stage.stateOf(id)));
+      const [finding, filter] = await incidentOf(stage, "failed");
+      const { remedy } = change(filter);
+      expect(finding.command).toBe(remedy);
+      stage.isBroken = false;
+      const before = stage.effects.length;
+      expect(await stage.runAnyway(remedy)).toContain("tell support");
+      expect(await states()).toEqual(["failed", "failed", "failed"]);
+      await stage.run(`${remedy} --yes`);
+      expect(await states()).toEqual(["succeeded", "succeeded", "succeeded"]);
+      expect(stage.effects.slice(before)).toEqual(["record", "record", "record"]);
+    },
+  },
+
   retryUndos: {
     async "a refund that has failed"(stage, change) {
       const tasks = orderOf(stage, () => stage.effect("refund", coded("EREFUND")));
@@ -144,33 +162,6 @@ export const ENDED: Cases<
       stage.isBroken = false;
       await stage.follow(finding, change(finding.task as string));
       expect(stage.effects.slice(before)).toEqual(["told"]);
-    },
-  },
-
-  cancelMissingHook: {
-    async "a hook that a deploy has removed"(stage, change) {
-      const fail = () => stage.effect("ship", down);
-      const ship = defineTask({ name: "ship", run: fail, onFailed: () => stage.effect("told") });
-      const loop = defineTask({
-        name: "loop",
-        async run(round: number, ctx: TaskContext) {
-          if (round === 2) return ctx.sleep("rest", "1d");
-          return ctx.run(ship, undefined).catch(() => again(2));
-        },
-      });
-      await stage.start([loop]);
-      const plain = await stage.world.app([defineTask({ name: "ship", run: fail })]);
-      await stage.world.drive(plain.createWorker().start());
-      await loop.delay(1, { id: "a" });
-      await stage.skip("1m");
-      const finding = await stage.finding("hook-missing");
-      const hook = finding.task as string;
-      await stage.follow(finding, change(hook));
-      expect([await stage.stateOf(hook), await stage.stateOf("a")]).toEqual([
-        "cancelled",
-        "scheduled",
-      ]);
-      expect(stage.effects).toEqual(["ship"]);
     },
   },
 
@@ -227,18 +218,6 @@ export const ENDED: Cases<
       await stage.skip("5s");
       await stage.follow(await stage.why("a", "outcome-unknown"), change("a", "pay", "a/pay"));
       expect([await stage.stateOf("a"), stage.effects]).toEqual(["succeeded", ["paid", "ship"]]);
-    },
-  },
-
-  dismissFinding: {
-    async "a failed undo whose task was removed"(stage, change) {
-      const tasks = orderOf(stage, () => stage.effect("refund", coded("EREFUND")));
-      const app = await stage.start(tasks);
-      await tasks[0].delay(undefined, { id: "a", retention: "1m" });
-      await stage.skip("20m");
-      const before = [...stage.effects];
-      await stage.follow(await stage.finding("undo-failed"), change("a"));
-      expect([(await app.findings.list()).items, stage.effects]).toEqual([[], before]);
     },
   },
 };

@@ -3,11 +3,13 @@ import { expect } from "vitest";
 import { z } from "zod";
 import { CHANGES } from "../../../src/broker/why/changes.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
+import { again } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { coded } from "./cases.ts";
+import { crashWorkers } from "./crashes.ts";
 import { SHOP, startDeploys } from "./deploys.ts";
-import { ENDED } from "./ended-cases.ts";
+import { ENDED, failAfterHandling, orderOf } from "./ended-cases.ts";
 import type { Stage } from "./stage.ts";
 import type { TaskStepCases } from "./task-step-cases.ts";
 
@@ -41,25 +43,6 @@ function payoutOf(stage: Stage) {
   });
 }
 
-/** Fails in a way that only a retry with a warning can mend. */
-async function failAfterHandling(stage: Stage) {
-  const order = defineTask({
-    name: "order",
-    async run(_: undefined, ctx: TaskContext) {
-      await ctx.step("charge", () => stage.effect("charge"));
-      try {
-        await ctx.step("record", () => stage.effect("record", coded("42703")));
-      } catch (error) {
-        await ctx.step("tell support", () => {});
-        throw error;
-      }
-    },
-  });
-  await stage.start([order]);
-  await order.delay(undefined, { id: "a" });
-  await stage.skip("1m");
-}
-
 /** The plan changes nothing, and the retry then keeps the charge. */
 async function checkPlanAndRetry(stage: Stage, command = "") {
   stage.isBroken = false;
@@ -85,7 +68,8 @@ export const ENDED_STEPS: TaskStepCases<
   | "retryFailed"
   | "reviewExpired"
   | "findUnkeptErrors"
-  | "checkPlans"
+  | "retryWarned"
+  | "checkCrashes"
   | "correctInputs"
   | "askWhy"
   | "checkOutcomes"
@@ -93,7 +77,32 @@ export const ENDED_STEPS: TaskStepCases<
 > = {
   correctInput: (stage, step) => followCommand(stage, "retryWithInput").then(step),
   retryHook: (stage, step) => followCommand(stage, "retryHook").then(step),
-  replaceHook: (stage, step) => followCommand(stage, "cancelMissingHook").then(step),
+  async replaceHook(stage, step) {
+    const fail = () => stage.effect("ship", coded("EDOWN"));
+    const ship = defineTask({ name: "ship", run: fail, onFailed: () => stage.effect("told") });
+    const loop = defineTask({
+      name: "loop",
+      async run(round: number, ctx: TaskContext) {
+        if (round === 2) return ctx.sleep("rest", "1d");
+        return ctx.run(ship, undefined).catch(() => again(2));
+      },
+    });
+    await stage.start([loop]);
+    const plain = await stage.world.app([defineTask({ name: "ship", run: fail })]);
+    await stage.world.drive(plain.createWorker().start());
+    await loop.delay(1, { id: "a" });
+    await stage.skip("1m");
+    const finding = await stage.finding("hook-missing");
+    const hook = finding.task as string;
+    expect(finding.command).toBe(`etask tasks why ${hook}`);
+    await stage.run(`etask tasks cancel ${hook}`);
+    expect([await stage.stateOf(hook), await stage.stateOf("a")]).toEqual([
+      "cancelled",
+      "scheduled",
+    ]);
+    expect(stage.effects).toEqual(["ship"]);
+    return step();
+  },
   retryFailed: (stage, step) =>
     followCommand(stage, "retryIncident", "an outage").then(() => step()),
   async reviewExpired(stage, step) {
@@ -133,7 +142,14 @@ export const ENDED_STEPS: TaskStepCases<
     return step("task a/pay");
   },
   async finishByHand(stage, step) {
-    await followCommand(stage, "dismissFinding");
+    const tasks = orderOf(stage, () => stage.effect("refund", coded("EREFUND")));
+    const app = await stage.start(tasks);
+    await tasks[0].delay(undefined, { id: "a", retention: "1m" });
+    await stage.skip("20m");
+    const before = [...stage.effects];
+    expect((await stage.finding("undo-failed")).command).toBe("etask findings list");
+    await stage.run("etask findings dismiss a");
+    expect([(await app.findings.list()).items, stage.effects]).toEqual([[], before]);
     return step("Undo its steps yourself");
   },
 
@@ -142,10 +158,14 @@ export const ENDED_STEPS: TaskStepCases<
     await checkPlanAndRetry(stage, (await stage.why("a")).command);
     return step();
   },
-  async checkPlans(stage, step) {
-    await failAfterHandling(stage);
-    await checkPlanAndRetry(stage, (await stage.finding("failed")).command);
-    return step();
+  retryWarned: (stage, step) => followCommand(stage, "retryWarned").then(() => step()),
+  async checkCrashes(stage, step) {
+    const host = await crashWorkers(stage);
+    expect((await stage.why("a")).command).toBe("etask workers lost");
+    stage.isBroken = false;
+    await stage.run("etask tasks retry a");
+    expect(await stage.stateOf("a")).toBe("succeeded");
+    return step("a", `host ${host}`);
   },
   async retryUndos(stage, step) {
     const order = unrefundedOf(stage).derive({

@@ -2,7 +2,6 @@
 import { expect } from "vitest";
 import { checkWrittenAhead } from "../../../src/diagnosis/written-ahead.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
-import { defineSchedule } from "../../../src/schedule/define-schedule.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
 import { createFleet } from "../fleets/virtual-fleet.ts";
@@ -28,12 +27,7 @@ async function writtenAhead({ world, seen }: Stage) {
 }
 
 export const OPERATING: Cases<
-  | "drainAgent"
-  | "resumeAgent"
-  | "resumeSchedule"
-  | "removeDroppedSchedule"
-  | "correctDelay"
-  | "correctSchedule"
+  "drainAgent" | "resumeAgent" | "resumeSchedule" | "correctDelay" | "correctSchedule"
 > = {
   drainAgent: {
     async "an agent that keeps restarting, and has a call"(stage, change) {
@@ -82,22 +76,6 @@ export const OPERATING: Cases<
       await stage.follow(await stage.finding("schedule-late"), change("report"));
       await stage.skip("4m");
       expect(stage.effects).toEqual(["report"]);
-    },
-  },
-
-  removeDroppedSchedule: {
-    async "a schedule that a deploy has removed from the code"(stage, change) {
-      const { world } = stage;
-      const report = reportOf(stage);
-      const schedule = (name: string) => defineSchedule({ name, task: "report", every: "1h" });
-      const schedules = [schedule("dropped"), schedule("kept")];
-      const old = await world.app([report], { name: "shop", schedules });
-      await world.drive(old.createWorker().start());
-      await world.drive(old.close());
-      const app = await stage.start([report], { name: "shop", schedules: [schedule("kept")] });
-      await stage.skip("1m");
-      await stage.follow(await stage.finding("schedule-dropped"), change("dropped"));
-      expect((await app.schedules.list()).items).toMatchObject([{ name: "kept" }]);
     },
   },
 

@@ -39,15 +39,15 @@ function orderOf(stage: Stage, pay: Payment) {
 
 interface FixOptions {
   readonly whilePaused?: () => Promise<unknown>;
-  /** Follows the caution about a guard. */
-  readonly waitsForNewOrder?: boolean;
+  /** The fix pauses the new order. Follows the caution about that. */
+  readonly removesGuard?: boolean;
 }
 
 /** A deploy pauses order `a`, and starts `b`. The fix must finish both, with one charge each. */
 async function fixDeploy(
   stage: Stage,
   [first, broken, fixed]: readonly [Payment, Payment, Payment],
-  { whilePaused, waitsForNewOrder }: FixOptions = {},
+  { whilePaused, removesGuard }: FixOptions = {},
 ) {
   const deploy = await startDeploys(stage);
   const enqueue = (id: string) => stage.app.tasks.enqueue("order", undefined, { id, queue: SHOP });
@@ -59,9 +59,15 @@ async function fixDeploy(
   const finding = await stage.finding("replay-failed");
   await whilePaused?.();
   await enqueue("b");
-  await stage.skip(waitsForNewOrder ? "1m" : "5s");
+  await stage.skip("5s");
   await deploy([orderOf(stage, fixed)]);
   await stage.skip("2m");
+  if (removesGuard) {
+    expect(await stage.stateOf("a")).toBe("succeeded");
+    await stage.why("b", "replay-failed");
+    await deploy([orderOf(stage, guarded(broken, broken))]);
+    await stage.skip("2m");
+  }
   expect([await stage.stateOf("a"), await stage.stateOf("b")]).toEqual(["succeeded", "succeeded"]);
   expect(stage.effects).toEqual([...new Set(stage.effects)]);
   return finding;
@@ -82,7 +88,7 @@ export const PAUSED_STEPS: TaskStepCases<
   async renameStep(stage, step) {
     const finding = await fixDeploy(stage, [charges, renamed, withFormerly]);
     expect(finding.hint).toContain(`formerly: ["${OLD_NAME}"]`);
-    expect(finding.command).toBe("etask tasks retry a --accept-code --dry-run");
+    expect(finding.command).toBe("etask tasks get a");
     expect(finding.cause).toMatch(/^Release "\w{40}" requests the step "pay" where/);
     expect(finding.message).not.toContain("etask");
     return step(OLD_NAME);
@@ -94,7 +100,7 @@ export const PAUSED_STEPS: TaskStepCases<
       await charges(ctx, () => {});
     };
     const versions = [repeats, renamed, guarded(repeats, renamed)] as const;
-    await fixDeploy(stage, versions, { waitsForNewOrder: true });
+    await fixDeploy(stage, versions, { removesGuard: true });
     return step();
   },
   async guardQuery(stage, step) {
@@ -134,7 +140,7 @@ export const PAUSED_STEPS: TaskStepCases<
     return step();
   },
   async keepOldStep(stage, step) {
-    await fixDeploy(stage, [charges, sleeps, guarded(charges, sleeps)], { waitsForNewOrder: true });
+    await fixDeploy(stage, [charges, sleeps, guarded(charges, sleeps)], { removesGuard: true });
     return step();
   },
   async restorePath(stage, step) {

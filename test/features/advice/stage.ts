@@ -97,6 +97,24 @@ export class Stage implements AsyncDisposable {
     for (const command of new Set(commands)) await this.run(command);
   }
 
+  /** Runs every posted command without its `--dry-run`, as a reader in a hurry does. */
+  async followAlertsBlindly(): Promise<void> {
+    const posted = this.posts.join("\n").match(/\betask [a-z]+ .*/g) ?? [];
+    // The command that starts a worker needs the reader's own file.
+    const commands = new Set(posted.filter((command) => !command.includes("--app FILE")));
+    expect(commands.size).toBeGreaterThan(0);
+    for (const command of commands) await this.runAnyway(command.replace(" --dry-run", ""));
+  }
+
+  /** Runs a command that may be refused, lets a minute pass, and returns what it has printed. */
+  async runAnyway(line: string): Promise<string> {
+    const [[, ...args] = []] = wordsOf(line);
+    const { code, stdout, stderr } = await this.#command(args);
+    expect([0, 1], `${line}: ${stderr}`).toContain(code);
+    await this.skip("1m");
+    return stdout + stderr;
+  }
+
   /** Runs a command that is refused for its plan, and then again as the refusal says. */
   async runAfterRefusal(line: string): Promise<void> {
     const [[, ...args] = []] = wordsOf(line);

@@ -1,14 +1,13 @@
 /** Advice about tasks that wait or hang. */
 import { expect } from "vitest";
 import type { TaskContext } from "../../../src/task/define/context.ts";
-import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../../src/task/define/task.ts";
 import { type Cases, coded } from "./cases.ts";
 import type { Stage } from "./stage.ts";
 
 /** Hangs for the input `"hang"`, reports progress for `"slow"`, and otherwise returns at once. */
-function jobOf(stage: Stage, options: { limit?: { running: number } } = {}) {
+export function jobOf(stage: Stage, options: { limit?: { running: number } } = {}) {
   return defineTask({
     name: "job",
     atMostOnce: true,
@@ -27,8 +26,6 @@ function jobOf(stage: Stage, options: { limit?: { running: number } } = {}) {
 export const WAITING: Cases<
   | "retryStepsNow"
   | "sendSignal"
-  | "cancelOverdue"
-  | "cancelAllOverdue"
   | "resumeQueue"
   | "resumeLimit"
   | "raiseDeadlockedLimit"
@@ -71,59 +68,6 @@ export const WAITING: Cases<
       expect((await stage.finding("signal-overdue")).advice).toContain(remedy.remedy);
       await stage.follow(await stage.why("a"), remedy, '"yes"');
       expect([await handle.result(), stage.effects]).toEqual(["yes", ["charge"]]);
-    },
-  },
-
-  cancelOverdue: {
-    async "a handler that hangs beside one that reports progress"(stage, change) {
-      const job = jobOf(stage);
-      await stage.start([job]);
-      await job.delay("slow", { id: "slow" });
-      await job.delay("hang", { id: "hang" });
-      await stage.skip("11m");
-      await stage.follow(await stage.finding("running-too-long"), change("hang"));
-      expect([await stage.stateOf("hang"), await stage.stateOf("slow")]).toEqual([
-        "cancelled",
-        "running",
-      ]);
-      expect(stage.effects.toSorted()).toEqual(["hang", "slow"]);
-    },
-    async "a handler that hangs with the only permit"(stage, change) {
-      const job = jobOf(stage, { limit: { running: 1 } });
-      await stage.start([job]);
-      await job.delay("hang", { id: "hang" });
-      await job.delay("next", { id: "next" });
-      await stage.skip("9m");
-      expect([(await stage.why("next")).fix, stage.posts]).toEqual([undefined, []]);
-      await stage.skip("2m");
-      await stage.follow(await stage.why("next"), change("hang"));
-      expect([await stage.stateOf("next"), stage.effects]).toEqual(["succeeded", ["hang", "next"]]);
-    },
-    async "a task that snoozes without an end"(stage, change) {
-      const poll = defineTask({ name: "poll", run: () => snooze("1m") });
-      await stage.start([poll]);
-      await poll.delay(undefined, { id: "a" });
-      await stage.skip("990s");
-      await poll.delay(undefined, { id: "young" });
-      await stage.follow(await stage.finding("snoozing-too-long"), change("a"));
-      expect(await stage.stateOf("a")).toBe("cancelled");
-      expect(await stage.stateOf("young")).not.toBe("cancelled");
-    },
-  },
-
-  cancelAllOverdue: {
-    async "two handlers that hang, and one that has just begun"(stage, change) {
-      const job = jobOf(stage);
-      await stage.start([job]);
-      await job.delay("hang", { id: "a" });
-      await stage.skip("1s");
-      await job.delay("hang", { id: "b" });
-      await stage.skip("11m");
-      await job.delay("hang", { id: "young" });
-      await stage.skip("5s");
-      await stage.follow(await stage.finding("running-too-long"), change(["a", "b"]));
-      const states = await Promise.all(["a", "b", "young"].map((id) => stage.stateOf(id)));
-      expect(states).toEqual(["cancelled", "cancelled", "running"]);
     },
   },
 

@@ -3,6 +3,7 @@
 import { expect } from "vitest";
 import { CHANGES } from "../../../src/broker/why/changes.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
+import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { coded } from "./cases.ts";
@@ -10,12 +11,18 @@ import { SHOP, startDeploys } from "./deploys.ts";
 import { OPERATING } from "./operating-cases.ts";
 import type { Stage } from "./stage.ts";
 import type { TaskStepCases } from "./task-step-cases.ts";
-import { WAITING } from "./waiting-cases.ts";
+import { jobOf, WAITING } from "./waiting-cases.ts";
 
 /** Runs the case of a command whose name starts with `incident`. */
 async function followCommand(stage: Stage, name: keyof typeof WAITING, incident = "") {
   const found = Object.entries(WAITING[name]).find(([each]) => each.startsWith(incident));
   await found?.[1](stage, CHANGES[name] as never);
+}
+
+/** The command only shows the task, which may just be slow. The reader decides to cancel it. */
+async function lookAndCancel(stage: Stage, { command = "" }, id: string) {
+  expect(command).toBe(`etask tasks get ${id}`);
+  await stage.run(`etask tasks cancel ${id}`);
 }
 
 export const WAITING_STEPS: TaskStepCases<
@@ -70,15 +77,40 @@ export const WAITING_STEPS: TaskStepCases<
   },
   checkSender: (stage, step) => followCommand(stage, "sendSignal").then(step),
   async cancelHolder(stage, step) {
-    await followCommand(stage, "cancelOverdue", "a handler that hangs with the only permit");
+    const job = jobOf(stage, { limit: { running: 1 } });
+    await stage.start([job]);
+    await job.delay("hang", { id: "hang" });
+    await job.delay("next", { id: "next" });
+    await stage.skip("9m");
+    expect([(await stage.why("next")).fix, stage.posts]).toEqual([undefined, []]);
+    await stage.skip("2m");
+    await lookAndCancel(stage, await stage.why("next"), "hang");
+    expect([await stage.stateOf("next"), stage.effects]).toEqual(["succeeded", ["hang", "next"]]);
     return step("hang");
   },
   async cancelHung(stage, step) {
-    await followCommand(stage, "cancelOverdue", "a handler that hangs beside");
+    const job = jobOf(stage);
+    await stage.start([job]);
+    await job.delay("slow", { id: "slow" });
+    await job.delay("hang", { id: "hang" });
+    await stage.skip("11m");
+    await lookAndCancel(stage, await stage.finding("running-too-long"), "hang");
+    expect([await stage.stateOf("hang"), await stage.stateOf("slow")]).toEqual([
+      "cancelled",
+      "running",
+    ]);
+    expect(stage.effects.toSorted()).toEqual(["hang", "slow"]);
     return step();
   },
   async cancelSnoozing(stage, step) {
-    await followCommand(stage, "cancelOverdue", "a task that snoozes");
+    const poll = defineTask({ name: "poll", run: () => snooze("1m") });
+    await stage.start([poll]);
+    await poll.delay(undefined, { id: "a" });
+    await stage.skip("990s");
+    await poll.delay(undefined, { id: "young" });
+    await lookAndCancel(stage, await stage.finding("snoozing-too-long"), "a");
+    expect(await stage.stateOf("a")).toBe("cancelled");
+    expect(await stage.stateOf("young")).not.toBe("cancelled");
     return step();
   },
   async correctClock(stage, step) {
@@ -138,7 +170,11 @@ export const WAITING_STEPS: TaskStepCases<
     await order.delay(undefined, { id: "a" });
     await stage.skip("5s");
     await deploy([defineTask({ name: "other", queue: SHOP, run: () => {} })]);
-    await stage.why("a", "undo");
+    // Nobody has asked for its undos yet.
+    const { reasons } = await stage.world.drive(stage.app.tasks.why("a"));
+    expect(reasons.map(({ code }) => code)).not.toContain("undo");
+    await stage.run("etask tasks cancel a");
+    stage.seen.push(...(await stage.world.drive(stage.app.tasks.why("a"))).reasons);
     await stage.run("etask tasks cancel a --no-undo");
     expect([await stage.stateOf("a"), stage.effects]).toEqual(["cancelled", []]);
     return step("a");

@@ -4,7 +4,6 @@ import { encrypt } from "../../../src/codec/index.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { KEY_A } from "../encryption/keys.ts";
-import { coded } from "./cases.ts";
 import { Stage } from "./stage.ts";
 
 const gateway = () => Object.assign(new Error("Gateway Timeout"), { status: 504 });
@@ -78,27 +77,6 @@ test.each([
   expect(stage.effects).toEqual(["sent"]);
   expect(stage.posts[0]).toContain("may have done their work");
   expect(stage.posts[0]).not.toContain("input");
-});
-
-test("advice: the plan takes the place of a command that would skip its tasks", async () => {
-  await using stage = new Stage();
-  const order = defineTask({
-    name: "order",
-    async run(_: undefined, ctx: TaskContext) {
-      await ctx.step("charge", () => stage.effect("charge"));
-      try {
-        await ctx.step("record", () => stage.effect("record", coded("42703")));
-      } catch (error) {
-        await ctx.step("tell support", () => stage.effect("told"));
-        throw error;
-      }
-    },
-  });
-  await stage.start([order]);
-  await order.delay(undefined, { id: "a" });
-  expect(await effectsOfFollowing(stage)).toEqual([]);
-  expect(stage.posts[0]).toContain("etask tasks retry a --dry-run");
-  expect(stage.posts.join()).not.toContain("--skip-warnings");
 });
 
 test.each([

@@ -148,7 +148,7 @@ const INCIDENTS: readonly Incident[] = [
   {
     name: "a task that hangs and holds the only permit",
     groups: ["running-too-long limit"],
-    names: ["etask tasks cancel hung", "limit erp"],
+    names: ["etask tasks get hung", "limit erp"],
     stage: async (world) => {
       const task = defineTask({
         ...{ name: "sync", limit: { across: "erp", running: 1 }, warnAfter: "50s" },

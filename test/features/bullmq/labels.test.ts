@@ -4,6 +4,7 @@ import { Queue, Worker } from "../../../src/bullmq/index.ts";
 import type {
   ErrorList,
   LimitAnswer,
+  Overview,
   TaskAnswer,
   TaskList,
   WorkerList,
@@ -39,10 +40,12 @@ async function failedShop(name: string, ...options: Parameters<typeof openShop>)
     return JSON.parse((await world.drive(answer)).text) as Answer;
   };
   type Reader = { redact?: Redact; payloads?: boolean; app?: typeof shop.app };
-  /** The label in the list, on the task's page, and in its group of errors. */
+  /** The label in the list, on the task's page, on its card, and in its group of errors. */
   const labels = async (reader: Reader = {}) => [
     (await read<TaskList>("tasks", reader)).rows.find((row) => row.id === id)?.label,
     (await read<TaskAnswer>(`task?id=${id}`, reader)).why.label,
+    (await read<Overview>("overview", reader)).concerns.find(({ code }) => code === "failed")
+      ?.label,
     ...(reader.payloads === false
       ? []
       : (await read<ErrorList>("errors", reader)).groups.map(({ label }) => label)),
@@ -50,13 +53,13 @@ async function failedShop(name: string, ...options: Parameters<typeof openShop>)
   return { ...shop, id, labels, read };
 }
 
-test("bullmq: lists, why and one group of errors show the name, as redact leaves it", async () => {
+test("bullmq: lists, why, cards and one group of errors show the name, as redact leaves it", async () => {
   const { app, id, labels, posts } = await failedShop("reset-ada");
   expect((await app.tasks.why(id)).label).toBe("reset-ada");
-  expect(await labels()).toEqual(["reset-ada", "reset-ada", "reset-ada"]);
+  expect(await labels()).toEqual(Array(4).fill("reset-ada"));
   const redact: Redact = (task) => ({ ...task, input: { name: "***" } });
-  expect(await labels({ redact })).toEqual(["***", "***", "***"]);
-  expect(await labels({ payloads: false })).toEqual([undefined, undefined]);
+  expect(await labels({ redact })).toEqual(Array(4).fill("***"));
+  expect(await labels({ payloads: false })).toEqual(Array(3).fill(undefined));
   expect(posts.join()).toContain("TypeError");
   expect(posts.join()).not.toContain("reset-ada");
 });
@@ -80,8 +83,8 @@ test.each([
 
 test("bullmq: a process without the key shows no name", async () => {
   const { world, labels } = await failedShop("reset-ada", false, CODEC);
-  expect(await labels()).toEqual(["reset-ada", "reset-ada", "reset-ada"]);
-  expect(await labels({ app: await world.app([]) })).toEqual([undefined, undefined, undefined]);
+  expect(await labels()).toEqual(Array(4).fill("reset-ada"));
+  expect(await labels({ app: await world.app([]) })).toEqual(Array(4).fill(undefined));
 });
 
 test("bullmq: workers and limits show the name, to those who may see it", async () => {

@@ -98,7 +98,7 @@ test("after a timeout, the advice of why sends a new link", { tags: "long" }, as
   });
   await expect(desk.result()).rejects.toThrow("no answer");
   expect(await desk.complete(0)).toBe("timed-out");
-  expect(JSON.stringify(await desk.app.tasks.why("one"))).toContain("--from approve");
+  expect((await desk.app.tasks.why("one")).reasons[0].text).toContain('from "approve"');
   await desk.task.retry({ from: "approve", force: true });
   await desk.sent(2);
   expect([await desk.complete(0), await desk.complete(1, 2)]).toEqual(["unknown", "accepted"]);

@@ -24,7 +24,7 @@ const SAMPLES: readonly (readonly [RegExp, string])[] = [
   [/^verb$/, "get"],
   [/^kind$/, "running"],
   [/^filter$|^selectionText/, "--name a --reason error"],
-  [/^from$/, " --from a"],
+  [/^skips$/, " --skip-warnings"],
   [/^fix\.dryRun/, " --dry-run"],
   [/keyOption/, " --key a"],
   [/^(given|limit \+ 1|durationText.*)$/, "2"],

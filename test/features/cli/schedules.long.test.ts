@@ -134,7 +134,7 @@ test("schedules: those that an app module declares are stored and run by its wor
   expect(jsonLines(shown.stdout)[0]).toMatchObject({ declared: { app: "default", version: 0 } });
 });
 
-test("schedules: one that has stopped is shown so, until it is removed as advised", async () => {
+test("schedules: one that has stopped is shown so, until it is removed", async () => {
   await using sandbox = await makeSandbox();
   const etask = new URL("../../../dist/index.js", import.meta.url).href;
   const startWith = async (name: string) => {
@@ -153,10 +153,10 @@ test("schedules: one that has stopped is shown so, until it is removed as advise
   old.signal("SIGTERM");
   await old.ended;
   const worker = await startWith("new");
-  await worker.line("stdout", (line) => /has stopped.*etask schedules remove old/.test(line));
+  await worker.line("stdout", (line) => /has stopped.*etask schedules get old/.test(line));
   const list = await schedules(sandbox, "list");
   expect(list.stdout).toMatch(/^old .* stopped /m);
-  expect(list.stdout + list.stderr).toMatch(/have stopped.*: etask schedules remove old/);
+  expect(list.stdout + list.stderr).toMatch(/have stopped.*: etask schedules get old/);
   const shown = await schedules(sandbox, "get", "old");
   expect(shown.stdout).toMatch(/^stopped +no running worker declares it/m);
   expect(shown.stdout).not.toContain("next run");

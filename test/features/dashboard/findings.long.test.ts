@@ -277,7 +277,7 @@ test.each(INCIDENTS)("incident: $name", async ({ stage, says, why, isUnlogged })
       check,
       `${message.toLowerCase()}.`,
       // The overview leaves the cancel of a hanging task to the finding about that task.
-      concerns[n]?.causedBy && advice?.includes("tasks cancel") ? undefined : advice,
+      concerns[n]?.causedBy && advice?.includes("hangs, cancel it") ? undefined : advice,
     ]),
   );
   const [finding] = findings;

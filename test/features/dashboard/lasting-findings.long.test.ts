@@ -26,7 +26,7 @@ test("lasting: a failed undo needs no Beat, and outlives retention and erasure u
   app.createBeat().start();
   await world.clock.advance("30m");
   expect(await lasting(world, app)).toMatchObject([
-    { advice: expect.stringMatching(/etask findings dismiss o$/) },
+    { advice: expect.stringMatching(/etask findings list$/) },
   ]);
   expect((await records(world)).map(({ value }) => Buffer.from(value)).join()).not.toMatch(
     /card|stock/,

@@ -31,13 +31,16 @@ function timed({ clock }: World, options: object = {}) {
   return defineTask({ name: "call", run, ...options });
 }
 
-/** Expects one finding, does what its command says, and expects none. */
+/** Expects one finding, does what its advice says, and expects none. */
 async function remedy(world: World, app: App, found: Finding[], code: string) {
   expect(found).toMatchObject([{ code }]);
   const [, noun, verb, id = "", name = ""] =
     /etask (\w+) (\w+) (\S+) ?(\S*)/.exec(found[0]?.advice ?? "") ?? [];
   const commands: Record<string, () => Promise<unknown>> = {
-    "tasks cancel": () => app.tasks.cancel(id),
+    "tasks get": () => {
+      expect(found[0]?.hint).toContain("cancel");
+      return app.tasks.cancel(id);
+    },
     "tasks signal": () => app.tasks.signal(id, name, true),
   };
   await world.drive(commands[`${noun} ${verb}`]?.() ?? Promise.reject(new Error(found[0]?.advice)));

@@ -228,6 +228,6 @@ test("resolve: why says that resolving an interrupted workflow skips its remaini
   await world.drive(task.settle());
   expect((await app.tasks.why("o")).reasons.at(-1)).toMatchObject({
     text: expect.stringContaining("its remaining steps never run"),
-    remedy: "etask tasks resolve o --result JSON --dry-run",
+    remedy: "etask tasks tree o",
   });
 });

@@ -247,8 +247,8 @@ test("declared: what the code has no more goes on, and is named until it is remo
   const { revision = 0 } = (await s.app.schedules.get("weekly")) ?? {};
   await open("shop", "weekly-report");
   expect(warned).toEqual([
-    expect.stringContaining("etask schedules remove gone"),
-    expect.stringContaining("etask schedules remove weekly"),
+    expect.stringContaining("etask schedules get gone"),
+    expect.stringContaining("etask schedules get weekly"),
   ]);
   expect(await dropped()).toEqual(["gone", "weekly"]);
   expect((await s.app.schedules.get("weekly"))?.declared?.droppedAt).toEqual(expect.any(Date));

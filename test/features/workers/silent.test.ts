@@ -36,7 +36,7 @@ test("silent worker: after half a lease, why and doctor say so, and advise no ca
   cutOff();
   await world.clock.advance(55_000);
   expect(await why(running)).toMatchObject({ code: "running" });
-  expect(await why(waiting)).toMatchObject({ fix: { action: "cancel" } });
+  expect(await why(waiting)).toMatchObject({ hint: expect.stringContaining("cancel it") });
   expect(JSON.stringify(await doctor())).toContain("1 live worker");
 
   await world.clock.advance(14_000);

@@ -48,7 +48,7 @@ test.each<[string, Code, string[]]>([
 
 test("accept code: why advises its plan, and neither that nor a plain retry accepts", async () => {
   await using order = await paused(RENAMED);
-  expect((await order.why())?.command).toMatch(/retry \w+ --accept-code --dry-run/);
+  expect((await order.why())?.command).toMatch(/^etask tasks get /);
   expect((await order.handle.state())?.error?.message).toMatch(/Date\.now.*ctx\.now/);
   expect(await order.plan()).toMatchObject({ reruns: [], divergence: SHOWN });
   await order.world.drive(order.handle.retry());

@@ -10,9 +10,10 @@ import { deployed, inOrder, packed } from "./deployed.ts";
 const CAUSE = 'release "v2" requests the step "pay" where the history has the step "charge"';
 const HINT =
   'If the code has no step "charge" any more because it was renamed, deploy it with formerly: ' +
-  '["charge"]; or else, once the workflows that this code has begun have ended, guard the change ' +
-  "with ctx.since";
-const CAUTION = "A rollback would pause the workflows that have taken the new path";
+  '["charge"]; or else guard the change with ctx.since';
+const CAUTION =
+  "A rollback would pause the workflows that have taken the new path; if a guard pauses some " +
+  "of them, remove its condition once the older workflows have ended";
 const EXITS = `${HINT}. ${CAUTION}`;
 
 /** Thirteen orders of v1 that v2 has paused, and seventeen of v2 that wait. */
@@ -105,8 +106,8 @@ test.each([
   await using shop = await incident(options);
   const { reasons } = await shop.world.drive(shop.watcher.tasks.why("v1-0"));
   expect(reasons[0]).toMatchObject({
-    text: expect.stringContaining(`It is paused, because ${CAUSE}. ${EXITS}, and so would a guard`),
-    command: "etask tasks retry v1-0 --accept-code --dry-run",
+    text: expect.stringContaining(`It is paused, because ${CAUSE}. ${EXITS}`),
+    command: "etask tasks get v1-0",
   });
   expect(reasons[0].fix).toBeUndefined();
   const logged = pauses.seen.find(({ id }) => id === "v1-0");
@@ -115,8 +116,8 @@ test.each([
   );
   await shop.world.until(() => shop.posts.length > 0);
   const text = shop.posts[0]?.text ?? "";
-  const [, id = ""] = /retry (v1-\d+) /.exec(text) ?? [];
-  const command = `etask tasks retry ${id} --accept-code --dry-run`;
+  const [, id = ""] = /get (v1-\d+)/.exec(text) ?? [];
+  const command = `etask tasks get ${id}`;
   for (const part of [CAUSE.slice(1), HINT, CAUTION, command]) expect(text).toContain(part);
 });
 
@@ -143,7 +144,7 @@ test.each([
   await order.wake();
   const plan = await order.world.drive(order.handle.retry({ acceptCode: true, dryRun: true }));
   expect((await order.why())?.text).toContain(
-    "have ended, deploy code that guards the change with ctx.since.",
+    ". Deploy code that guards the change with ctx.since.",
   );
   expect(plan.cautions).toBeUndefined();
 });

@@ -43,7 +43,7 @@ test("formerly: the previous release's pause is explained, and a rollback to it 
   await runFor(await start(old, "v2", "pay"), "35m");
   const { reasons } = await drive(reader.tasks.why("o"));
   expect(reasons[0].text).toMatch(/release "v2" .* "pay" .* "charge"\. .*formerly: \["charge"\]/);
-  expect(reasons[0].text).not.toMatch(/--accept-code(?! --dry-run)/);
+  expect(reasons[0].text).not.toMatch(/--accept-code/);
   await runFor(await start(current, "v3", "pay", { formerly: ["charge"] }), "5m");
   expect(done).toEqual(["charge", "ship"]);
   await runFor(await start(old, "v1", "charge"), "61m");
