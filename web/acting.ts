@@ -11,6 +11,8 @@ export const notice = signal<
       readonly bad?: boolean;
       /** Set while the action continues; stops it. */
       readonly stop?: () => void;
+      /** It is shown until the user closes it. */
+      readonly stays?: boolean;
     }
   | undefined
 >(undefined);
@@ -44,19 +46,19 @@ export async function act(request: Act, done: string): Promise<Acted | undefined
 }
 
 /** Says which tasks a bulk retry leaves out; empty if there are none. */
-export function skippedText({ warned = [], cautioned = [] }: Acted): string {
-  const mayBeDone = new Set(cautioned.map(({ id }) => id));
-  const withWarnings = warned.filter((id) => !mayBeDone.has(id));
+export function skippedText({ skippedFor = [] }: Pick<Acted, "skippedFor">): string {
+  const sentence = (areDone: boolean, why: string, next: string) => {
+    const groups = skippedFor.filter(({ mayBeDone }) => mayBeDone === areDone);
+    const count = groups.reduce((sum, group) => sum + group.count, 0);
+    if (count === 0) return "";
+    const ids = groups.flatMap((group) => group.ids).slice(0, 3);
+    const some = ids.map(shortId).join(", ") + (count > ids.length ? ", …" : "");
+    return ` ${count.toLocaleString("en")} skipped because ${why} (${some}).${next}`;
+  };
   return (
-    skippedFor(withWarnings, "of warnings", "Retry each one to see its plan.") +
-    skippedFor([...mayBeDone], "their work may be done", "Check each one, and resolve it if so.")
+    sentence(false, "of warnings", "") +
+    sentence(true, "their work may be done", " Check each one, and resolve it if so.")
   );
-}
-
-function skippedFor(ids: readonly string[], why: string, next: string): string {
-  if (ids.length === 0) return "";
-  const some = ids.slice(0, 3).map(shortId).join(", ") + (ids.length > 3 ? ", …" : "");
-  return ` ${ids.length} skipped because ${why} (${some}). ${next}`;
 }
 
 /** Reports the outcome of an action. */
@@ -73,13 +75,14 @@ export function say(acted: Acted, done: string): void {
 
 /** What has happened according to the server. `done` is the word for what was asked for. */
 export function outcomeText(
-  { done: count, ids: [id], requested = 0, enqueued }: Omit<Acted, "refused" | "cursor">,
+  { done: count, ids: [id], requested = 0, enqueued, removed }: Omit<Acted, "refused" | "cursor">,
   done: string,
 ): string {
   if (id && enqueued) {
     const has = enqueued === "joined" ? "already has this key" : "now has this input";
     return `No task was created: ${shortId(id)} ${has}`;
   }
+  if (removed !== undefined) return `${id} ${done}: ${removed.toLocaleString("en")} removed`;
   const what = (part: number) => (count === 1 && id ? shortId(id) : part.toLocaleString("en"));
   const changed = `${what(count - requested)} ${done}`;
   if (requested === 0) return changed;

@@ -13,6 +13,7 @@ import type { Right } from "../base/security/rights.ts";
 import type { LimitDetail, LimitView } from "../broker/limits/limit-view.ts";
 import type { NodeDetails } from "../broker/nodes/details.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
+import type { SkippedGroup } from "../broker/retry/skipped.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
 import type { AgentFacts } from "../kinds/rpc/list-agents.ts";
 import type { ScheduleView } from "../schedule/schedule-view.ts";
@@ -119,6 +120,8 @@ export interface TimeRange {
 export interface ErrorSearch extends TimeRange {
   /** Only those with this text in the name of their task, or in their error. */
   readonly text?: string | undefined;
+  /** Only the group with this `key`. */
+  readonly group?: string | undefined;
 }
 
 /** Which tasks to list. */
@@ -290,6 +293,11 @@ export interface ErrorGroup {
   readonly error: string;
   /** The message with `…` for the parts that differ. */
   readonly message: string;
+  /**
+   * Its 10 most frequent messages, with `…` for words such as ids; absent if all are alike. With
+   * `redact`, it is present only for the `group` that was asked for, up to 1,000 tasks.
+   */
+  readonly messages?: readonly ErrorMessage[];
   readonly count: number;
   readonly first: string;
   readonly last: string;
@@ -304,6 +312,14 @@ export interface ErrorGroup {
   readonly times: readonly number[];
   /** All its errors have `noAlert`. */
   readonly routine?: true | undefined;
+}
+
+/** One of the distinct messages in a group of errors. */
+export interface ErrorMessage {
+  readonly message: string;
+  readonly count: number;
+  /** One of its tasks. */
+  readonly example: string;
 }
 
 /** Failures grouped by similarity. */
@@ -422,6 +438,12 @@ export interface SeenTask {
   readonly revision?: number;
 }
 
+/** A task that a retry has skipped. It can be passed back in `tasks`. */
+export interface CautionedTask extends SeenTask {
+  /** Its plan has warnings. Otherwise its work may be done already. */
+  readonly hasWarnings?: true;
+}
+
 /** Actions on tasks. */
 export type TaskAction = "cancel" | "retry" | "remove" | "run" | "edit";
 
@@ -440,6 +462,10 @@ export type Act =
       readonly skipWarnings?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have cautions. */
       readonly skipCautions?: boolean | undefined;
+      /** For a retry: includes the tasks that have only warnings with these keys of `skippedFor`. */
+      readonly accept?: readonly string[] | undefined;
+      /** Only for a retry. */
+      readonly dryRun?: boolean | undefined;
       readonly reason?: string | undefined;
       readonly change?: TaskEdit | undefined;
     }
@@ -456,6 +482,8 @@ export type Act =
       readonly skipWarnings?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have cautions. */
       readonly skipCautions?: boolean | undefined;
+      /** For a retry: includes the tasks that have only warnings with these keys of `skippedFor`. */
+      readonly accept?: readonly string[] | undefined;
       readonly reason?: string | undefined;
       readonly dryRun?: boolean | undefined;
       readonly cursor?: string | undefined;
@@ -470,6 +498,10 @@ export type Act =
       readonly text?: string | undefined;
       readonly since?: string | undefined;
       readonly until?: string | undefined;
+      /** Only those of its tasks that have this one of its `messages`. */
+      readonly message?: string | undefined;
+      /** Includes the tasks that have only warnings with these keys of `skippedFor`. */
+      readonly accept?: readonly string[] | undefined;
       /** With or without these, the tasks whose plans have warnings or cautions are left out. */
       readonly skipWarnings?: boolean | undefined;
       readonly skipCautions?: boolean | undefined;
@@ -548,8 +580,15 @@ export interface Acted {
   readonly refused: readonly { readonly id: string; readonly why: string }[];
   /** The tasks that a retry has skipped because of their plans. */
   readonly warned?: readonly string[];
-  /** Those of them whose plans have cautions, but no warnings. */
-  readonly cautioned?: readonly SeenTask[];
+  /** The same tasks, counted by their warnings. */
+  readonly skippedFor?: readonly SkippedGroup[] | undefined;
+  /**
+   * Those of them that a person may retry together after one question: their plans have only
+   * cautions, or only warnings that can be accepted.
+   */
+  readonly cautioned?: readonly CautionedTask[];
+  /** For a purge: the number of removed tasks. */
+  readonly removed?: number | undefined;
   /** For a cancel: how many of `done` were only asked to stop; absent if none. */
   readonly requested?: number | undefined;
   /**

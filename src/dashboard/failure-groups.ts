@@ -6,7 +6,9 @@
  * that neither the groups nor their keys reveal hidden text.
  */
 import { commonMessage } from "../base/text/common-message.ts";
+import { hasPattern, PATTERNS_MAX, patternsOf } from "../base/text/message-patterns.ts";
 import { sharedMessage } from "../base/text/shared-message.ts";
+import type { ErrorMessage } from "../client/contract.ts";
 import { readRetrying } from "../diagnosis/retries.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -17,6 +19,9 @@ import { isWithin, type RangeMs } from "./time-range.ts";
 
 /** Most groups that are ever shown at once. */
 export const GROUPS_SHOWN_MAX = 200;
+
+/** Most tasks of a group that are read in order to redact each of their messages. */
+const REDACTED_MAX = 1_000;
 
 /** A group of similar failures, as far as the user may see them. */
 export interface FailureGroup {
@@ -90,6 +95,48 @@ export function groupMessage({ last, failures }: FailureGroup, { mayHideData }: 
   // Only `last` was redacted. That the others share its names or numbers may itself be a secret.
   const isAlone = failures.length === 1;
   return withCodes(isAlone ? sharedMessage([error.message]) : commonMessage(error.message), error);
+}
+
+/** The most frequent messages of a group; empty if they are all alike, or cannot be shown. */
+export async function distinctMessages(
+  store: Store,
+  group: FailureGroup,
+  redaction: Redaction,
+): Promise<ErrorMessage[]> {
+  const failures = await visibleFailures(store, group, redaction);
+  const patterns = patternsOf(failures.map(({ error }) => error.message));
+  const byPattern = Map.groupBy(failures, (_, index) => patterns[index] ?? "");
+  if (byPattern.size < 2) return [];
+  return [...byPattern]
+    .map(([message, alike]) => ({ message, count: alike.length, example: alike[0]?.id ?? "" }))
+    .filter(({ message }) => message !== "")
+    .sort((a, b) => b.count - a.count || (a.message < b.message ? -1 : 1))
+    .slice(0, PATTERNS_MAX);
+}
+
+/** The failures of a group that have one of its {@link distinctMessages}. */
+export async function failuresWith(
+  store: Store,
+  group: FailureGroup,
+  message: string,
+  redaction: Redaction,
+): Promise<DeadLetter[]> {
+  const failures = await visibleFailures(store, group, redaction);
+  return failures.filter(({ error }) => hasPattern(error.message, message));
+}
+
+/** Each failure of a group as the user may see it; none if too many would have to be redacted. */
+async function visibleFailures(
+  store: Store,
+  { failures }: FailureGroup,
+  { redact, mayHideData }: Redaction,
+): Promise<readonly DeadLetter[]> {
+  if (!mayHideData) return failures;
+  if (failures.length > REDACTED_MAX) return [];
+  const redacted = await readBounded(store, failures, (failure, store) =>
+    redactedDeadLetter(store, failure, redact),
+  );
+  return redacted.filter((failure) => failure !== undefined);
 }
 
 /** Adds what was recorded to tell causes apart, unless the message has it already. */

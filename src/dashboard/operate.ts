@@ -37,6 +37,8 @@ export interface Requester extends Redaction {
   readonly asOf?: number | undefined;
   /** A ULID. All enqueues or triggers with the same one create one task. */
   readonly requestId?: string | undefined;
+  /** For a retry: the keys of the warnings that the user has accepted. */
+  readonly accepted?: readonly string[] | undefined;
 }
 
 /** @throws NotFound */
@@ -53,7 +55,7 @@ export async function runOperation<Result>(
   name: string,
   given: unknown,
 ): Promise<Result> {
-  const { app, visitor, signal, asOf, requestId } = requester;
+  const { app, visitor, signal, asOf, requestId, accepted } = requester;
   const operation = operationNamed(name);
   requireRight(visitor, operation.right);
   const { redact: redactResult } = operation;
@@ -82,6 +84,7 @@ export async function runOperation<Result>(
       asOf,
       ...(signal && { signal }),
       ...(requestId && { requestId }),
+      ...(accepted && { accepted }),
       ...(requester.mayHideData && { redact: requester.redact }),
     });
   if (requester.hasCustomRedact) await requireVisibleInputs(requester, input, run);

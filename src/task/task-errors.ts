@@ -88,12 +88,18 @@ export class RetryRefusedError extends EtaskError {
   readonly revision: number;
   readonly warnings: readonly string[];
   readonly cautions: readonly string[];
+  /** The retry repeats work that may be done already, so no filter can force it. */
+  readonly mayBeDone: boolean;
 
   /** `howToForce` completes "To go ahead anyway, …". */
   constructor(
     action: "retried" | "resolved",
     { id, revision }: { readonly id: string; readonly revision: number },
-    plan: { readonly warnings: readonly string[]; readonly cautions?: readonly string[] },
+    plan: {
+      readonly warnings: readonly string[];
+      readonly cautions?: readonly string[];
+      readonly mayBeDone?: boolean;
+    },
     howToForce = "pass force: true, or --yes to the command.",
   ) {
     const { warnings, cautions = [] } = plan;
@@ -105,6 +111,7 @@ export class RetryRefusedError extends EtaskError {
     this.revision = revision;
     this.warnings = warnings;
     this.cautions = cautions;
+    this.mayBeDone = plan.mayBeDone ?? false;
   }
 }
 

@@ -1,16 +1,23 @@
-import type { ErrorGroup } from "../../src/client/index.ts";
-import { notice, skippedText } from "../acting.ts";
-import { actOnAll, tryOut } from "../acting-on-many.ts";
+import type { ErrorGroup, ErrorMessage } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Heading } from "../parts/basics.tsx";
-import { SAFE_ONLY } from "../parts/bulk.tsx";
-import { askAboutCautioned } from "../parts/cautioned.tsx";
-import { confirm } from "../parts/confirm.tsx";
+import { BulkButton } from "../parts/bulk.tsx";
+import { retryMany } from "../parts/bulk-retry.tsx";
 import { RangePicker, rangeText } from "../parts/range.tsx";
 import { SortBy } from "../parts/sorting.tsx";
 import { Renew, type Standing, useStill } from "../parts/still.tsx";
 import { Ago } from "../parts/time.tsx";
-import { hasRange, linkHere, linkInRange, may, past, range, route, setQuery } from "../state.ts";
+import {
+  hasRange,
+  linkHere,
+  linkInRange,
+  linkToTask,
+  may,
+  past,
+  range,
+  route,
+  setQuery,
+} from "../state.ts";
 import { Tasks } from "./tasks.tsx";
 
 /** `retrying`: its tasks have not ended. */
@@ -94,7 +101,7 @@ export function ErrorsPage() {
 export function ErrorPage({ group }: { readonly group: string }) {
   const { query } = route.value;
   const [text, isRetrying] = [query.get("text") ?? "", query.get("tab") === "scheduled"];
-  const errors = useAnswer("errors", { text, ...range.value });
+  const errors = useAnswer("errors", { text, group, ...range.value });
   const list = isRetrying ? errors.answer?.retrying : errors.answer;
   const groups = list?.groups.filter(({ key }) => key === group) ?? [];
   const subject = JSON.stringify([group, text, isRetrying, range.value, past.value]);
@@ -123,6 +130,14 @@ export function ErrorPage({ group }: { readonly group: string }) {
               <p>
                 {isGone ? "None left" : found.count.toLocaleString("en")} of <Where of={found} />
               </p>
+              {!isGone && (
+                <Messages
+                  of={found}
+                  text={text}
+                  isPartial={!list?.complete}
+                  mayRetry={!isRetrying}
+                />
+              )}
               <Trend of={found} />
             </div>
           ) : (
@@ -167,44 +182,75 @@ function Trend({ of: { count, times } }: { readonly of: ErrorGroup }) {
   );
 }
 
-function RetryGroup({
-  of: { key, name, error, message, first, last },
-  text: search,
-  isGone,
-  isPartial,
-}: {
+/** A group as a search has found it. */
+interface Found {
   readonly of: ErrorGroup;
-  /** The search that has found the group. */
+  /** The search. */
   readonly text: string;
-  readonly isGone: boolean;
   /** Not all failed tasks were read, so the group may have more. */
   readonly isPartial: boolean;
-}) {
-  if (!may("retry") || past.value !== undefined) return null;
-  const retry = async () => {
-    const which = search ? ` match “${search}” and` : "";
-    const when = rangeText(range.value);
-    const text = `All ${name} tasks that${which} failed${when} with an error like ${error}: ${message}`;
-    // The times of the failures that were counted, which do not move while the dialog is open.
-    const counted = { text: search, ...(hasRange.value && { since: first, until: last }) };
-    const request = { action: "retryGroup", group: key, ...counted, ...SAFE_ONLY } as const;
-    const trial = await tryOut(request);
-    if (!trial) return;
-    const { would, pinned } = trial;
-    if (would.done === 0 && would.warned?.length) {
-      notice.value = { text: `0 retried.${skippedText(would)}`, bad: true };
-      return askAboutCautioned(would);
-    }
-    const count = `${would.done.toLocaleString("en")}${isPartial ? " or more" : ""}`;
-    const title = `Retry ${count} failed ${count === "1" ? "task" : "tasks"}?`;
-    const details = skippedText(would) && <p>{skippedText(would)}</p>;
-    if ((await confirm({ title, text, details, yes: "Retry all" })) === undefined) return;
-    await askAboutCautioned(await actOnAll(pinned, "retried"));
-  };
+}
+
+/** Retries the tasks of a group, or `only` those with one of its messages. */
+function retryGroup({ of: group, text: search, isPartial }: Found, only?: ErrorMessage) {
+  const { key, name, error, messages = [], first, last } = group;
+  const which = search ? ` match “${search}” and` : "";
+  const like = `${error}: ${(only ?? group).message}`;
+  const when = rangeText(range.value);
+  const text = `All ${name} tasks that${which} failed${when} with an error like ${like}`;
+  const details = !only && messages.length > 0 && (
+    <ul class="plan">
+      {messages.map(({ message, count }) => (
+        <li key={message}>
+          {count.toLocaleString("en")} × {message}
+        </li>
+      ))}
+    </ul>
+  );
+  // The times of the failures that were counted, which do not move while the dialog is open.
+  const counted = { text: search, ...(hasRange.value && { since: first, until: last }) };
+  const request = { action: "retryGroup", group: key, message: only?.message, ...counted } as const;
+  return retryMany(request, ({ count }) => {
+    const number = `${count.toLocaleString("en")}${isPartial ? " or more" : ""}`;
+    const title = `Retry ${number} failed ${number === "1" ? "task" : "tasks"}?`;
+    return { title, text, details, yes: only ? "Retry these" : "Retry all" };
+  });
+}
+
+function canRetry(): boolean {
+  return may("retry") && past.value === undefined;
+}
+
+function RetryGroup({ isGone, ...found }: Found & { readonly isGone: boolean }) {
+  if (!canRetry()) return null;
   return (
-    <button type="button" disabled={isGone} onClick={retry}>
+    <BulkButton disabled={isGone} run={() => retryGroup(found)}>
       Retry all
-    </button>
+    </BulkButton>
+  );
+}
+
+/** The distinct messages of a mixed group. They are folded away if none of them repeats. */
+function Messages({ mayRetry, ...found }: Found & { readonly mayRetry: boolean }) {
+  const { messages = [], count: total } = found.of;
+  if (messages.length === 0) return null;
+  const others = messages.reduce((rest, { count }) => rest - count, total);
+  return (
+    <details class="messages" open={messages.some(({ count }) => count > 1)}>
+      <summary>Different messages</summary>
+      {messages.map((each) => (
+        <p key={each.message}>
+          <strong>{each.count.toLocaleString("en")} ×</strong>
+          <a href={linkToTask(each.example)}>{each.message}</a>
+          {mayRetry && canRetry() && (
+            <BulkButton class="quiet" run={() => retryGroup(found, each)}>
+              Retry these
+            </BulkButton>
+          )}
+        </p>
+      ))}
+      {others > 0 && <p class="faint">{others.toLocaleString("en")} with other messages</p>}
+    </details>
   );
 }
 
@@ -229,6 +275,7 @@ function Group({
           {group.routine && "Routine error of "}
           <Where of={group} />; <a href={tasks}>see its tasks</a>
         </p>
+        {!isGone && <Messages of={group} text={text} isPartial={isPartial} mayRetry={!retrying} />}
       </div>
       <Trend of={group} />
       <span class="count">

@@ -1,6 +1,6 @@
 /** The pages and forms that the first render does not need. They load after it. */
 export { BulkMore } from "../parts/bulk-more.tsx";
-export { askAboutCautioned } from "../parts/cautioned.tsx";
+export { retryMany } from "../parts/bulk-retry.tsx";
 export { Log } from "../parts/log.tsx";
 export { raiseLimit } from "../parts/raise-limit.ts";
 export { fixedRange, RangePicker } from "../parts/range.tsx";

@@ -1,11 +1,13 @@
 /** The actions on selected tasks, or on all that match. */
-import type { TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
+import { useSignal } from "@preact/signals";
+import type { ComponentProps } from "preact";
+import type { SeenTask, TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { act, messageOf, notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { secondary } from "../pages/loaded.ts";
 import { may } from "../state.ts";
 import { confirm } from "./confirm.tsx";
-import { SEARCHED } from "./filters.tsx";
+import { SEARCHED, tasksText } from "./filters.tsx";
 import { repeatText } from "./repeat.ts";
 
 /** An action that a list offers. */
@@ -16,17 +18,12 @@ export interface Deed {
   readonly done: string;
   readonly right: "cancel" | "retry" | "remove" | "edit";
   readonly tabs: readonly TaskTab[];
-  readonly options?: typeof SAFE_ONLY;
 }
-
-/** Limits a bulk retry to the tasks that need no check. */
-export const SAFE_ONLY = { skipWarnings: true, skipCautions: true } as const;
 
 /** What the button Retry does. */
 export const RETRY: Deed = {
   ...{ action: "retry", label: "Retry", done: "retried", right: "retry" },
   tabs: ["failed", "recent", "all"],
-  options: SAFE_ONLY,
 };
 
 const DEEDS: readonly Deed[] = [
@@ -53,28 +50,35 @@ export function wordsFor({ action, label }: Deed): { readonly yes: string; reado
 /** What a cancel does beyond the tasks that it names. */
 export const UNDOS_RUN = "The steps of a workflow are stopped, and their undos run.";
 
+const AS_SEEN = "Tasks that have changed since you saw them are skipped.";
+
 /** Acts on these tasks, after a question if that may do harm. */
 export async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
   const { action, label, done } = request;
-  if (action === "retry" && picked.length === 1) return retryOne(picked[0] as TaskRow);
-  const tasks = picked.map(({ id, revision }) => ({ id, revision }));
-  const repeats = action === "retry" ? repeatText(picked.map(({ state }) => state)) : "";
+  if (action === "retry") return retry(picked);
   const risky = picked.length > 1 || action !== "run";
   const [{ id = "" } = {}] = picked;
   const title = `${label} ${picked.length === 1 ? shortId(id) : `${picked.length} tasks`}?`;
-  const harm = action === "cancel" ? UNDOS_RUN : repeats;
-  const text = `${harm} Tasks that have changed since you saw them are skipped.`.trim();
+  const text = action === "cancel" ? `${UNDOS_RUN} ${AS_SEEN}` : AS_SEEN;
   const sure = !risky || (await confirm({ title, text, ...wordsFor(request) })) !== undefined;
-  if (!sure) return;
-  const acted = await act({ action, tasks, ...request.options }, done);
-  if (typeof secondary.value === "object") await secondary.value.askAboutCautioned(acted);
+  if (sure) await act({ action, tasks: seen(picked) }, done);
 }
 
-/** The first render does not need the dialog with a retry's plan. */
-async function retryOne(task: TaskRow): Promise<void> {
+function seen(picked: readonly TaskRow[]): SeenTask[] {
+  return picked.map(({ id, revision }) => ({ id, revision }));
+}
+
+/** The first render does not need the dialogs of a retry. */
+async function retry(picked: readonly TaskRow[]): Promise<void> {
   try {
-    const { retryTask } = await import("../pages/secondary.ts");
-    await retryTask(task);
+    const { retryMany, retryTask } = await import("../pages/secondary.ts");
+    if (picked.length === 1) return await retryTask(picked[0] as TaskRow);
+    const text = `${repeatText(picked.map(({ state }) => state))} ${AS_SEEN}`.trim();
+    await retryMany({ action: "retry", tasks: seen(picked) }, ({ count }) => ({
+      title: `Retry ${tasksText(count)}?`,
+      text,
+      yes: "Retry",
+    }));
   } catch (error) {
     notice.value = { text: messageOf(error), bad: true };
   }
@@ -83,6 +87,24 @@ async function retryOne(task: TaskRow): Promise<void> {
 /** Retries these tasks as the button does. */
 export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
   if (may("retry") && picked.length > 0) await actOn(picked, RETRY);
+}
+
+/** A button that shows that it is working, and ignores clicks meanwhile. */
+export function BulkButton({
+  run,
+  ...rest
+}: ComponentProps<"button"> & { readonly run: () => Promise<void> }) {
+  const isWorking = useSignal(false);
+  const start = async () => {
+    if (isWorking.value) return;
+    isWorking.value = true;
+    try {
+      await run();
+    } finally {
+      isWorking.value = false;
+    }
+  };
+  return <button type="button" aria-busy={isWorking.value} onClick={start} {...rest} />;
 }
 
 /** The buttons above a list. */
@@ -113,14 +135,13 @@ export function Bulk({
       {deeds
         .filter(({ action }) => action !== "remove")
         .map((request) => (
-          <button
+          <BulkButton
             key={request.action}
-            type="button"
             disabled={picked.length === 0}
-            onClick={() => actOn(picked, request)}
+            run={() => actOn(picked, request)}
           >
             {request.label}
-          </button>
+          </BulkButton>
         ))}
       {typeof secondary.value === "object" && (
         <secondary.value.BulkMore {...{ rows, picked, filter, deeds, canMeanAll }} />

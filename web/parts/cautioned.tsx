@@ -11,7 +11,7 @@ const ASKED_MAX = 1_000;
 
 /** Retries them if the user insists, except those that have changed, as by a resolve. */
 export async function askAboutCautioned(acted: Acted | undefined): Promise<void> {
-  const tasks = acted?.cautioned?.slice(0, ASKED_MAX) ?? [];
+  const tasks = (acted?.cautioned ?? []).filter((task) => !task.hasWarnings).slice(0, ASKED_MAX);
   if (tasks.length === 0) return;
   const answer = await confirm({
     title: `The work of ${counted(tasks.length, "task")} may be done already`,

@@ -208,10 +208,8 @@ const NOTICE_MS = 8_000;
 function Notice() {
   const said = notice.value;
   useEffect(() => {
-    if (!said || said.stop) return undefined;
-    const timer = setTimeout(() => {
-      notice.value = undefined;
-    }, NOTICE_MS);
+    if (!said || said.stop || said.stays) return undefined;
+    const timer = setTimeout(closeNotice, NOTICE_MS);
     return () => clearTimeout(timer);
   }, [said]);
   return (
@@ -224,10 +222,19 @@ function Notice() {
               Stop
             </button>
           )}
+          {said.stays && (
+            <button type="button" onClick={closeNotice}>
+              Close
+            </button>
+          )}
         </p>
       )}
     </div>
   );
+}
+
+function closeNotice(): void {
+  notice.value = undefined;
 }
 
 /** Says why the server refuses access, and asks for a token or leads to a new login. */

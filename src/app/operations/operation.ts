@@ -52,6 +52,8 @@ export interface CallContext {
   readonly asOf?: number | undefined;
   /** A ULID. All enqueues or triggers with the same one create one task. */
   readonly requestId?: string;
+  /** For a retry: the keys of the warnings that a person has accepted. */
+  readonly accepted?: readonly string[];
   /** Told of the progress of a long change. */
   readonly onProgress?: (progress: Pick<ManyProgress, "done"> & Partial<ManyProgress>) => void;
 }

@@ -25,11 +25,13 @@ import { operationNamed, type Requester, runOperation } from "../operate.ts";
 import { actOnTasks, responseFor, retryGroup, withoutEmptyFields } from "./tasks.ts";
 
 const SKIPS = ["skipWarnings", "skipCautions"];
-const GROUP_FIELDS = ["dryRun", "cursor", "asOf", ...SKIPS, "text", "since", "until"];
+const RETRY_FIELDS = ["dryRun", ...SKIPS, "accept"];
+const GROUP_FIELDS = [...RETRY_FIELDS, "cursor", "asOf", "text", "since", "until", "message"];
+const ACCEPTED_MAX = 100;
 const ENQUEUE_FIELDS = Object.keys(operationNamed("tasks.enqueue").options ?? {});
 const ULID = /^[0-7][\dA-HJKMNP-TV-Z]{25}$/;
 
-type Receipt = { id?: string; changed?: boolean; enqueued?: string };
+type Receipt = { id?: string; changed?: boolean; enqueued?: string; removed?: number };
 
 interface ActionRule {
   /** The name of its operation. */
@@ -42,7 +44,7 @@ interface ActionRule {
 
 const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
   cancel: { runs: "tasks.cancel", fields: ["reason"] },
-  retry: { runs: "tasks.retry", fields: ["change", "force", ...SKIPS] },
+  retry: { runs: "tasks.retry", fields: ["change", "force", ...RETRY_FIELDS] },
   remove: { runs: "tasks.remove" },
   run: { runs: "tasks.edit" },
   edit: { runs: "tasks.edit", fields: ["change"] },
@@ -76,7 +78,7 @@ export function parseAct(body: unknown): Act {
   const action = requireOneOf("action", fields.action, Object.keys(ACTIONS) as Act["action"][]);
   const { target, fields: others = [] } = ACTIONS[action];
   const selector = target ? undefined : selectorOf(action, fields);
-  const supported = [selector ? SELECTORS[selector] : (target ?? []), others].flat();
+  const supported = [...new Set([selector ? SELECTORS[selector] : (target ?? []), others].flat())];
   for (const [name, value] of Object.entries(fields)) {
     if (name === "action" || value === null || supported.includes(name)) continue;
     throw new InvalidOptionsError(
@@ -87,6 +89,7 @@ export function parseAct(body: unknown): Act {
   if (supported.includes("dryRun") && "dryRun" in fields) requireBoolean("dryRun", fields.dryRun);
   for (const name of ["force", ...SKIPS]) requireBoolean(name, fields[name] ?? false);
   requireInteger("asOf", fields.asOf ?? 0, 0, Number.MAX_SAFE_INTEGER);
+  requireAccepted(fields.accept ?? []);
   checkRequestId(fields);
   return fields as Act;
 }
@@ -99,6 +102,15 @@ function checkRequestId({ requestId, id }: OperationInput): void {
   if (id) throw new InvalidOptionsError("Set either id or requestId, not both.");
 }
 
+function requireAccepted(keys: unknown): void {
+  const isList = Array.isArray(keys) && keys.length <= ACCEPTED_MAX;
+  if (isList && keys.every((key) => typeof key === "string")) return;
+  throw new InvalidOptionsError(
+    `accept must be a list of at most ${ACCEPTED_MAX} keys of warnings, from skippedFor of a ` +
+      `dry run; got ${shown(keys)}.`,
+  );
+}
+
 function selectorOf(action: string, fields: object): keyof typeof SELECTORS {
   if ("tasks" in fields) return "tasks";
   if ("filter" in fields) return "filter";
@@ -107,7 +119,9 @@ function selectorOf(action: string, fields: object): keyof typeof SELECTORS {
 
 /** Checks the user's right, and performs an action. */
 export async function performAct(asker: Requester, act: Act): Promise<Acted> {
-  const requester = { ...asker, asOf: ("asOf" in act ? act.asOf : undefined) ?? undefined };
+  const asOf = ("asOf" in act ? act.asOf : undefined) ?? undefined;
+  const accepted = ("accept" in act ? act.accept : undefined) ?? undefined;
+  const requester = { ...asker, asOf, accepted };
   const { action } = act;
   const { runs: name, target } = ACTIONS[action];
   const operation = operationNamed(name);
@@ -119,11 +133,12 @@ export async function performAct(asker: Requester, act: Act): Promise<Acted> {
   const requestId = "requestId" in act ? act.requestId : undefined;
   const input = inputFor(operation, fields, target);
   try {
-    const { id, changed, enqueued } = await runOperation<Receipt>(
+    const { id, changed, enqueued, removed } = await runOperation<Receipt>(
       { ...requester, requestId },
       name,
       input,
     );
+    if (act.action === "purge") return responseFor([act.queue], { removed });
     const wasNeedless = (action === "resumeAgent" || action === "dismiss") && !changed;
     if (wasNeedless) return responseFor([]);
     // A repeated request gets the answer of the first one.

@@ -6,7 +6,8 @@
  *
  * A retry leaves out the tasks whose plans have *warnings* (something that a person should check
  * first) or *cautions* (work that would be repeated although it may have had its effect). `force`
- * applies as in the operations, and a group cannot be forced.
+ * applies as in the operations, and a group cannot be forced. `accept` includes the tasks that have
+ * only the given warnings; the retry of each task checks that against the plan that it carries out.
  */
 
 import { TASK_FILTER } from "../../app/operations/fields.ts";
@@ -24,23 +25,32 @@ import {
 import { SCOPE_FIELDS } from "../../base/values/scope-fields.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { planRetry } from "../../broker/retry/plan.ts";
-import { isSkipped, type Skips } from "../../broker/retry/refusal.ts";
+import {
+  isAccepted,
+  isSkipped,
+  mayBeDone,
+  type Risks,
+  type Skips,
+} from "../../broker/retry/refusal.ts";
+import { addSkipped, type SkippedGroup, skippedTask } from "../../broker/retry/skipped.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
 import type { ManyReport, RetryManyReport, TaskState } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
+import { ACCEPTED } from "../../task/query/pin.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { isFinal, TASK_STATES } from "../../task/records/state.ts";
 import { requireRight } from "../access.ts";
-import { failureTest, groupFailures } from "../failure-groups.ts";
+import { failuresWith, failureTest, groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, type Requester, runOperation } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
 
 type BulkReport = Pick<ManyReport, "ids" | "cursor" | "requested"> &
-  Partial<Pick<RetryManyReport, "warned">>;
+  Partial<Pick<RetryManyReport, "warned" | "skippedFor">>;
 type TaskAct = Extract<Act, { readonly action: TaskAction }>;
+type SkippedTasks = Pick<Acted, "warned" | "cautioned" | "skippedFor">;
 type FilterAct = Extract<TaskAct, { readonly filter: unknown }>;
 
 /** Most task ids, and most refusals, that a response lists. */
@@ -80,7 +90,7 @@ export async function actOnTasks(
   name: string,
   request: TaskAct,
 ): Promise<Acted> {
-  const { action, reason, force } = request;
+  const { action, reason, force, dryRun } = request;
   requireKnownKeys("change", request.change ?? {}, ["input", "queue", "priority", "in"]);
   if (request.change) requireRight(requester.visitor, "edit");
   // To run a task now is to edit its delay.
@@ -88,10 +98,12 @@ export async function actOnTasks(
     action === "run" ? { in: 0 } : request.change && withoutEmptyFields(request.change);
   if (!("tasks" in request)) return actOnFilter(requester, name, request, change);
   const selected = requireTasks(request.tasks);
-  const { tasks, ...skipped } = await applySkips(requester, selected, request, change ?? {});
+  // The dry run of a single task is never refused, so this one has to say what would be.
+  const skips = dryRun && !force ? SKIP_ALL : request;
+  const { tasks, ...skipped } = await applySkips(requester, selected, skips, change ?? {});
   let requested = 0;
   const response = await actOnEach(tasks, async ({ id, revision: ifRevision }) => {
-    const input = { ...change, ...withoutEmptyFields({ id, ifRevision, reason, force }) };
+    const input = { ...change, ...withoutEmptyFields({ id, ifRevision, reason, force, dryRun }) };
     const { outcome } = await runOperation<{ outcome?: string }>(requester, name, input);
     if (outcome === "ended") throw new InvalidOptionsError("It has already ended.");
     if (outcome === "requested" || outcome === "already-requested") requested += 1;
@@ -132,7 +144,7 @@ async function actOnFilter(
     skipCautions,
   });
   const report = await runOperation<BulkReport>(requester, `${name}Many`, input);
-  const skipped = report.warned && skippedOf(report.warned);
+  const skipped = report.warned && { ...skippedOf(report.warned), skippedFor: report.skippedFor };
   return responseFor(report.ids, {
     cursor: report.cursor,
     requested: report.requested,
@@ -174,8 +186,9 @@ export async function retryGroup(
   request: Extract<Act, { readonly action: "retryGroup" }>,
 ): Promise<Acted> {
   const { app } = requester;
-  const { group, dryRun, cursor } = request;
+  const { group, message, dryRun, cursor } = request;
   requireText("group", group, GROUP_LENGTH_MAX);
+  if (message !== undefined) requireText("message", message, GROUP_LENGTH_MAX);
   const search = { text: request.text, since: request.since, until: request.until };
   const { text, ...range } = withoutEmptyFields(search);
   const matchesSearch = failureTest({
@@ -189,7 +202,11 @@ export async function retryGroup(
   const { letters: failures, complete } = await readFailures(app.services.store, revision);
   const groups = await groupFailures(app.services.store, failures.filter(matchesSearch), requester);
   const found = groups.find(({ key, last }) => key === group && matchesSearch(last));
-  const members = found?.failures.map(({ id }) => ({ id })) ?? [];
+  const chosen =
+    found && message
+      ? await failuresWith(app.services.store, found, message, requester)
+      : undefined;
+  const members = (chosen ?? found?.failures ?? []).map(({ id }) => ({ id }));
   const { tasks, ...skipped } = await applySkips(requester, members, SKIP_ALL);
   const batch = tasks.slice(0, CHANGED_MAX);
   const nextCursor = tasks.length > batch.length || !complete ? `${revision}/` : undefined;
@@ -199,6 +216,7 @@ export async function retryGroup(
     app.tasks.retry(id, {
       by: authorOf(requester.visitor.user),
       ...(revision !== undefined && { ifRevision: revision }),
+      ...(requester.accepted && { [ACCEPTED]: requester.accepted }),
     }),
   );
   // Without any success there is no cursor, or the client would continue for ever.
@@ -210,30 +228,46 @@ export async function retryGroup(
  * of the plan that was judged, so that `force` applies to no later one.
  */
 async function applySkips(
-  { app }: Requester,
+  { app, accepted }: Requester,
   tasks: readonly SeenTask[],
   skips: Skips,
   change: OperationInput = {},
-): Promise<{ readonly tasks: readonly SeenTask[] } & Pick<Acted, "warned" | "cautioned">> {
+): Promise<{ readonly tasks: readonly SeenTask[] } & SkippedTasks> {
   if (!skips.skipWarnings && !skips.skipCautions) return { tasks };
   const { store } = app.services;
   const edit = change.input === undefined ? {} : { input: { value: change.input } };
   const judged = await readBounded(store, tasks, async (seen, store) => {
     const task = await readTask(store, seen.id);
     const hasEnded = task?.state !== undefined && isFinal(task.state.state);
-    const { warnings = [], cautions = [] } = hasEnded ? await planRetry(store, task, edit) : {};
+    const plan: Risks = hasEnded ? await planRetry(store, task, edit) : { warnings: [] };
     const revision = seen.revision ?? task?.revision;
-    return { id: seen.id, ...(revision !== undefined && { revision }), warnings, cautions };
+    return {
+      id: seen.id,
+      ...(revision !== undefined && { revision }),
+      ...(mayBeDone(plan) && { mayBeDone: true as const }),
+      warnings: plan.warnings,
+      cautions: plan.cautions ?? [],
+      isLeftOut: isSkipped(plan, skips) && !isAccepted(seen.id, plan, accepted),
+    };
   });
-  const others = judged.filter((task) => !isSkipped(task, skips));
-  return { tasks: others, ...skippedOf(judged.filter((task) => isSkipped(task, skips))) };
+  const leftOut = judged.filter(({ isLeftOut }) => isLeftOut);
+  const skippedFor = leftOut
+    .map((task) => skippedTask(task.id, task, task.mayBeDone ?? false))
+    .reduce<SkippedGroup[]>(addSkipped, []);
+  return {
+    tasks: judged.filter(({ isLeftOut }) => !isLeftOut),
+    ...skippedOf(leftOut),
+    ...(leftOut.length > 0 && { skippedFor }),
+  };
 }
 
-/** Reports the skipped tasks: `warned` has all, and `cautioned` those without a warning. */
-function skippedOf(warned: RetryManyReport["warned"]): Pick<Acted, "warned" | "cautioned"> {
-  const cautioned = warned.flatMap(({ id, revision, warnings }) =>
-    warnings.length === 0 && revision !== undefined ? [{ id, revision }] : [],
-  );
+/** Reports the skipped tasks: `warned` has all, and `cautioned` those that a question can cover. */
+function skippedOf(warned: RetryManyReport["warned"]): SkippedTasks {
+  const cautioned = warned.flatMap(({ id, revision, warnings, mayBeDone }) => {
+    const hasWarnings = warnings.length > 0;
+    if (revision === undefined || (hasWarnings && mayBeDone)) return [];
+    return [{ id, revision, ...(hasWarnings && { hasWarnings }) }];
+  });
   return { warned: warned.map(({ id }) => id), cautioned };
 }
 
@@ -294,7 +328,7 @@ function requireTasks(list: unknown): readonly SeenTask[] {
   for (const [index, task] of list.entries()) {
     // A task from an answer may be passed back whole.
     const isFromAnswer = task?.revision !== undefined && task.state !== undefined;
-    if (!isFromAnswer) requireKnownKeys(`tasks[${index}]`, task, ["id", "revision"]);
+    if (!isFromAnswer) requireKnownKeys(`tasks[${index}]`, task, ["id", "revision", "hasWarnings"]);
   }
   return list;
 }

@@ -3,6 +3,7 @@
  * task type and error. A `DeadLetter` is the index entry of a failed task.
  */
 
+import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { requireOneOf } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { ErrorGroup, ErrorList } from "../../client/contract.ts";
@@ -11,6 +12,7 @@ import { readLabels } from "../../task/read/label.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import {
+  distinctMessages,
   type FailureGroup,
   failureTest,
   GROUPS_SHOWN_MAX,
@@ -24,7 +26,7 @@ import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 const HISTOGRAM_BUCKETS = 12;
 
-/** `GET api/errors?text=&since=&until=&sort=` */
+/** `GET api/errors?text=&since=&until=&sort=&group=` */
 export const ERRORS: View = {
   right: "payloads",
   read: async (deps) => {
@@ -37,13 +39,20 @@ export const ERRORS: View = {
     const failed = failures.filter(matchesSearch);
     const retrying = retried.letters.filter(matchesSearch);
     const bucketOf = bucketsIn([...failed, ...retrying]);
-    const groupsOf = async (alike: readonly DeadLetter[]) =>
-      (await groupFailures(deps.store, alike, deps))
+    const only = query.get("group") || undefined;
+    // To redact the messages of every group, each failed task would have to be read.
+    const listsMessages = only !== undefined || !deps.mayHideData;
+    const groupsOf = async (alike: readonly DeadLetter[]) => {
+      const groups = (await groupFailures(deps.store, alike, deps))
         // A search must not find what was redacted.
-        .filter(({ last }) => matchesSearch(last))
+        .filter(({ key, last }) => matchesSearch(last) && key === (only ?? key))
         .sort((a, b) => (sort === "size" ? b.failures.length - a.failures.length : 0))
-        .slice(0, GROUPS_SHOWN_MAX)
-        .map((group) => answerOf(group, bucketOf, deps));
+        .slice(0, GROUPS_SHOWN_MAX);
+      return mapConcurrent(groups, async (group) => {
+        const messages = listsMessages ? await distinctMessages(deps.store, group, deps) : [];
+        return { ...answerOf(group, bucketOf, deps), ...(messages.length > 0 && { messages }) };
+      });
+    };
     return {
       groups: await withLabels(await groupsOf(failed), deps),
       retrying: {

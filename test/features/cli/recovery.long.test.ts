@@ -95,7 +95,9 @@ test("retry: with a filter, a script skips cautions, also in a dry run", async (
   const retry = (...flags: string[]) => withinAt(store, "tasks", "retry", "--all", ...flags);
   const dry = await retry("--dry-run", "--limit", "2");
   expect(dry.stdout).toBe("plain");
-  expect(dry.stderr.match(/^\w+(?= skipped:)/gm)?.sort()).toEqual(["a", "b", "c"]);
+  expect(dry.stderr.match(/skipped: /g)).toHaveLength(1);
+  const named = /Check each of them: (.*)/.exec(dry.stderr)?.[1];
+  expect(named?.split(", ").sort()).toEqual(["a", "b", "c"]);
   const report = JSON.parse((await retry("--skip-cautions", "--json")).stdout);
   expect(report).toMatchObject({ ids: ["plain"], skipped: 3, warned: { length: 3 } });
   expect((await withinAt(store, "tasks", "retry", "a", "--skip-cautions")).code).toBe(2);

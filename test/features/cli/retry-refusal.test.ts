@@ -1,6 +1,7 @@
 /** A script that retries is refused what could do harm, until it passes `--yes`. */
 import { expect, test } from "vitest";
 import { createApp, openStore } from "../../../src/index.ts";
+import { defineSync } from "../../support/failed-sync.ts";
 import { defineShop } from "../recovery/shop.ts";
 import { makeSandbox, type Sandbox } from "./command.ts";
 
@@ -39,4 +40,25 @@ test("tasks retry: a filter names its skips, and exits with 1 unless it asked fo
   expect(await retry(...skips, "--yes")).toMatchObject({ code: 0, stdout: "" });
   expect(await retry("--yes")).toMatchObject({ code: 1, stdout: "order" });
   expect(await retry("--yes", "--skip-cautions")).toMatchObject({ code: 0, stdout: "" });
+});
+
+test("tasks retry: a warning that many tasks share is printed once", async () => {
+  await using sandbox = await makeSandbox();
+  {
+    const sync = defineSync();
+    await using store = await openStore(sandbox.store, { inline: true });
+    await using app = await createApp({ store, tasks: [sync], logger: false });
+    await using worker = app.createWorker();
+    await worker.start();
+    const handles = await sync.delayMany(Array.from({ length: 12 }, () => ["alert"]));
+    for (const handle of handles) await handle.settle();
+  }
+  const { code, stderr } = await sandbox.etask("tasks", "retry", "--all");
+  expect([code, stderr.trim().split("\n")]).toEqual([
+    1,
+    [
+      expect.stringMatching(/^12 tasks, such as \w+, skipped: The retry keeps "alert"/),
+      "0 retried; 12 skipped because of warnings (to accept them, add --yes).",
+    ],
+  ]);
 });

@@ -36,7 +36,11 @@ const EVERY_ACTION: readonly Act[] = [
 ];
 
 const REFUSED: readonly (readonly [request: object, message: string])[] = [
-  ...EVERY_ACTION.map((act) => [{ ...act, dryRun: true }, 'not support "dryRun"'] as const),
+  ...EVERY_ACTION.filter(({ action }) => action !== "retry").map(
+    (act) => [{ ...act, dryRun: true }, 'not support "dryRun"'] as const,
+  ),
+  [{ action: "retry", tasks, accept: "all" }, "accept must be a list"],
+  [{ action: "retryGroup", group: "g", message: "" }, "message must be"],
   [{ action: "remove", filter, dry_run: true }, 'not support "dry_run"'],
   [{ action: "remove", filter, dryRun: "true" }, "dryRun must be true or false"],
   [{ action: "retryGroup", group: "g", dryRun: 0 }, "dryRun must be true or false"],
@@ -152,4 +156,12 @@ test.each([
   await using shop = await serveShop();
   const removed = await shop.client.act({ action: "remove", filter: { ...filter, tab } });
   expect(removed.ids).toEqual(ids);
+});
+
+test("act: a purge says how many tasks it has removed", async () => {
+  const mail = defineTask({ name: "mail", run: (_: number) => {} });
+  await using served = await serveDashboard([mail]);
+  await mail.delayMany([1, 2, 3]);
+  const acted = await createClient({ url: served.url }).act({ action: "purge", queue: "default" });
+  expect(acted).toMatchObject({ ids: ["default"], removed: 3 });
 });

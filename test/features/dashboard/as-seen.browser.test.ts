@@ -63,7 +63,7 @@ test("a purge leaves out what arrives while its question is open", async () => {
   await dialog.getByLabel("Type default to confirm").fill("default");
   await mail.delay("c", { id: "c" });
   await button(dialog, "Remove them").click();
-  await page.getByText("purged").waitFor();
+  await page.getByText(/purged: \d+ removed/).waitFor();
   expect(await idsIn(served.app, "pending")).toEqual(["c"]);
 });
 

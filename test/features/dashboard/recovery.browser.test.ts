@@ -1,11 +1,12 @@
 /** The plan of a retry, and resolving a step, in a real browser. */
 import axe from "axe-core";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Page, Route } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { defineTask } from "../../../src/index.ts";
 import { defineFailingDeploy } from "../../support/failed-deploy.ts";
 import { defineFailingRefund } from "../../support/failed-refund.ts";
-import { choose, failAll, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { defineSync } from "../../support/failed-sync.ts";
+import { choose, failAll, goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 let browser: Browser;
 beforeAll(async () => {
@@ -48,9 +49,97 @@ test("recovery: a bulk retry skips a task with a warning, and says so", async ()
   await using watched = await openPage(browser, `${served.url}#/tasks?tab=failed`);
   const { page } = watched;
   await press(page, "Retry all that match");
-  await press(page.getByRole("dialog"), "Retry all");
+  await page.getByText("1 task will be retried.").waitFor();
+  await press(page.getByRole("dialog"), "Retry");
   await page.getByText("1 retried. 1 skipped because of warnings (risky).").waitFor();
   expect((await served.app.tasks.failed()).items).toMatchObject([{ id: "risky" }]);
+});
+
+test.for([
+  ["all that match", "#/tasks?tab=failed", "Retry all that match"],
+  ["a selection", "#/tasks?tab=failed", "Retry"],
+  ["an error", "#/errors", "Retry all"],
+] as const)("recovery: one question about %s retries the accepted warnings", async (way) => {
+  const [kind, path, button] = way;
+  const sync = defineSync();
+  await using served = await serveDashboard([sync]);
+  const alerted = await sync.delayMany([["alert"], ["alert"], ["alert"]]);
+  const refunded = await sync.delay(["refund"], { id: "refunded" });
+  const once = await sync.delay(["alert"], { id: "once", atMostOnce: true });
+  await failAll(served.app, [...alerted, refunded, once]);
+  await using watched = await openPage(browser, served.url + path);
+  const { page } = watched;
+  const dialog = page.getByRole("dialog");
+  if (kind === "a selection") await page.getByLabel("Select all on this page").check();
+  await press(page, button);
+  await dialog.getByText("1 skipped because their work may be done (once).").waitFor();
+  expect(await dialog.getByRole("checkbox").count()).toBe(2);
+  await dialog.getByText("0 tasks will be retried.").waitFor();
+  await dialog.getByLabel(/Accept for 3 tasks, such as .* keeps "alert"/).check();
+  await dialog.getByText("3 tasks will be retried.").waitFor();
+  await page.evaluate(axe.source);
+  expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
+  await press(dialog, "Retry");
+  await page.getByText("3 retried. 1 skipped because of warnings (refunded).").waitFor();
+  const { items } = await served.app.tasks.failed();
+  expect(items.map(({ id }) => id).sort()).toEqual(["once", "refunded"]);
+  expect(watched.faults).toEqual([]);
+});
+
+test("recovery: a card's question offers the tasks with warnings too", async () => {
+  const sync = defineSync();
+  await using served = await serveDashboard([sync]);
+  await failAll(served.app, await sync.delayMany([["alert"], ["alert"]]));
+  await failAll(served.app, await sync.delayMany([[], [], [], [], []]));
+  await using watched = await openPage(browser, served.url);
+  const { page } = watched;
+  await press(page.locator(".concerns"), "Retry all");
+  await page.getByLabel("Accept for 2 tasks").check();
+  await press(page.getByRole("dialog"), "Retry");
+  await page.getByText("7 retried.").waitFor();
+  expect((await served.app.tasks.failed()).items).toEqual([]);
+});
+
+const send = defineTask({ name: "send", run: (text: string) => Promise.reject(new Error(text)) });
+
+test("recovery: one message of a group is retried, and a cut request says how far it got", async () => {
+  await using served = await serveDashboard([send]);
+  const bounces = Array.from({ length: 1_005 }, (_, n) => `SMTP ${n < 2 ? 550 : 421} for u${n}`);
+  await failAll(served.app, await send.delayMany(bounces));
+  await using watched = await openPage(browser, `${served.url}#/errors`);
+  const { page } = watched;
+  const button = page.locator(".messages p", { hasText: "1,003 ×SMTP 421" }).getByRole("button");
+  const second = Promise.withResolvers<Route>();
+  await page.route("**/api/act", (route) =>
+    route.request().postDataJSON().cursor ? second.resolve(route) : route.continue(),
+  );
+  await button.waitFor();
+  await page.evaluate(axe.source);
+  expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
+  await button.click();
+  await press(page.getByRole("dialog", { name: "Retry 1,003 failed tasks?" }), "Retry these");
+  const route = await second.promise;
+  expect(await page.locator('button[aria-busy="true"]').count()).toBe(1);
+  await route.abort();
+  await page.getByText("1,000 retried, the rest not confirmed: Failed to fetch.").waitFor();
+  const { items } = await served.app.tasks.failed();
+  const codes = items.map(({ error }) => error.message.slice(5, 8));
+  expect(codes.sort()).toEqual(["421", "421", "421", "550", "550"]);
+});
+
+test("recovery: a retry of all that match names its filter, and needs failed tasks", async () => {
+  const fine = defineTask({ name: "fine", run: () => {} });
+  await using served = await serveDashboard([send, fine]);
+  await failAll(served.app, [await send.delay("Full.", { id: "a1" }), await fine.delay(undefined)]);
+  await using watched = await openPage(browser, `${served.url}#/tasks?name=send&prefix=a`);
+  const { page } = watched;
+  await press(page, "Retry all that match");
+  const filter = "with the name “send” and an id that starts with “a” that failed";
+  await page.getByText(`All matching tasks ${filter}, such as a1.`).waitFor();
+  await press(page.getByRole("dialog"), "Cancel");
+  await goTo(page, "tasks?tab=succeeded");
+  await page.getByRole("cell", { name: "fine" }).first().waitFor();
+  expect(await page.getByRole("button", { name: "Retry all that match" }).count()).toBe(0);
 });
 
 /** `once-1` and `once-2` have `atMostOnce`, and `plain` has not. */

@@ -1,0 +1,28 @@
+import { expect, test } from "vitest";
+import { hasPattern, patternsOf } from "./message-patterns.ts";
+
+test.for<[message: (kind: string, id: number) => string, kinds: string[], pattern: string]>([
+  [(code, id) => `SMTP ${code} for user${id}@a.org`, ["421", "550"], "SMTP 421 for …@a.org"],
+  [(host, id) => `GET https://${host}/o/${id}`, ["a.org", "b.org"], "GET https://a.org/o/…"],
+  [(host, id) => `connect ${host}:${id}`, ["10.0.0.1", "10.0.0.2"], "connect 10.0.0.1:…"],
+  [(name) => `undefined (reading '${name}')`, ["id", "total"], "undefined (reading 'id')"],
+])("patterns: a word with few values stays, and an id goes (%#)", ([message, kinds, pattern]) => {
+  const [usual = "", rare = ""] = kinds;
+  for (const length of [5, 32]) {
+    const messages = Array.from({ length }, (_, id) => message(id < 2 ? rare : usual, id));
+    const patterns = patternsOf(messages);
+    expect(new Set(patterns)).toEqual(new Set([pattern, pattern.replace(usual, rare)]));
+    expect(messages.filter((each) => hasPattern(each, pattern))).toEqual(messages.slice(2));
+  }
+});
+
+test("patterns: many messages that differ only by an id have one", () => {
+  const messages = Array.from({ length: 30 }, (_, id) => `User ${id} not found`);
+  expect(new Set(patternsOf(messages))).toEqual(new Set(["User … not found"]));
+});
+
+test("patterns: a message must fit whole, word by word", () => {
+  const messages = ["SMTP 42", "SMTP 421", "SMTP 42 x", "SMTP"];
+  expect(messages.filter((each) => hasPattern(each, "SMTP 42"))).toEqual(["SMTP 42"]);
+  expect(messages.filter((each) => hasPattern(each, "… 42"))).toEqual(["SMTP 42"]);
+});

@@ -1,0 +1,59 @@
+/**
+ * Tells apart the messages in a group of similar errors. A *pattern* is a message with `…` for
+ * single words. A word that has few values in the group stays, such as a status or a host, and one
+ * that differs from task to task goes, such as an id: `SMTP 421 for …` and `SMTP 550 for …`.
+ */
+
+/** The number of patterns that a person can take in. */
+export const PATTERNS_MAX = 10;
+
+const ANY_WORD = "…";
+/** A quotation counts as one word, and so does each separator. */
+const WORDS = /"[^"]*"|'[^']*'|`[^`]*`|[^\s,;:()/@="'`]+|./gs;
+
+/** Returns the pattern of each message, in their order. */
+export function patternsOf(messages: readonly string[]): string[] {
+  const rows = messages.map(wordsOf);
+  const sameLength = Map.groupBy(rows, ({ length }) => length);
+  const kept = new Map([...sameLength].map(([length, alike]) => [length, keptPlaces(alike)]));
+  return rows.map((words) =>
+    words.map((word, at) => (kept.get(words.length)?.has(at) ? word : ANY_WORD)).join(""),
+  );
+}
+
+/** Whether a message has this pattern. */
+export function hasPattern(message: string, pattern: string): boolean {
+  let at = 0;
+  for (const word of wordsOf(message)) {
+    if (pattern.startsWith(word, at)) at += word.length;
+    else if (pattern[at] === ANY_WORD) at += 1;
+    else return false;
+  }
+  return at === pattern.length;
+}
+
+function wordsOf(message: string): string[] {
+  return message.match(WORDS) ?? [];
+}
+
+/** The places of the words that stay. The least varied ones are tried first. */
+function keptPlaces(rows: readonly (readonly string[])[]): Set<number> {
+  const places = (rows[0] ?? [])
+    .map((_, at) => ({ at, values: new Set(rows.map((words) => words[at])).size }))
+    .sort((a, b) => a.values - b.values);
+  const kept = new Set<number>();
+  let patterns = rows.map(() => "");
+  let count = 1;
+  for (const { at, values } of places) {
+    if (values > 1) {
+      const finer = rows.map((words, row) => `${patterns[row]}\0${words[at]}`);
+      const finerCount = new Set(finer).size;
+      // The first difference is shown if it is short or repeats; a further one must do both.
+      const countMax = (count === 1 ? Math.max : Math.min)(PATTERNS_MAX, rows.length / 2);
+      if (finerCount > count && finerCount > countMax) continue;
+      [patterns, count] = [finer, finerCount];
+    }
+    kept.add(at);
+  }
+  return kept;
+}
