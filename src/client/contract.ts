@@ -462,7 +462,7 @@ export type Act =
       readonly skipWarnings?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have cautions. */
       readonly skipCautions?: boolean | undefined;
-      /** For a retry: includes the tasks that have only warnings with these keys of `skippedFor`. */
+      /** For a retry: includes the tasks whose warnings all have these keys of `skippedFor`. */
       readonly accept?: readonly string[] | undefined;
       /** Only for a retry. */
       readonly dryRun?: boolean | undefined;
@@ -482,7 +482,7 @@ export type Act =
       readonly skipWarnings?: boolean | undefined;
       /** For a retry: leaves out the tasks whose plans have cautions. */
       readonly skipCautions?: boolean | undefined;
-      /** For a retry: includes the tasks that have only warnings with these keys of `skippedFor`. */
+      /** For a retry: includes the tasks whose warnings all have these keys of `skippedFor`. */
       readonly accept?: readonly string[] | undefined;
       readonly reason?: string | undefined;
       readonly dryRun?: boolean | undefined;

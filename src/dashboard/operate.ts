@@ -132,7 +132,7 @@ function mayReplace({ registry }: App, input: OperationInput): boolean {
  * The author to record: the authenticated user if there is one, or else the request's `by`. A `by`
  * that names somebody other than the authenticated user is refused.
  */
-export function authorOf(user: string | undefined, by?: unknown): string {
+function authorOf(user: string | undefined, by?: unknown): string {
   if (user === undefined) return (by as string | undefined) ?? "anonymous";
   const name = user.slice(0, AUTHOR_LENGTH_MAX) || "anonymous";
   if (by === undefined || by === user || by === name) return name;

@@ -76,7 +76,7 @@ function matchingText(filter: Filter, { action }: Deed): string {
     return `${tasks} that ${filter.state ?? "failed"}${when}`;
   }
   const state = STATE_TABS.includes(filter.tab) ? filter.tab : filter.state;
-  return `${state ? `${state} ` : ""}${tasks}${when && ` that were active${when}`}`;
+  return `${tasks}${state ? ` in the state ${state}` : ""}${when && ` that were active${when}`}`;
 }
 
 function effectText({ state, tab = "all" }: Filter, { action }: Deed): string {

@@ -1,7 +1,7 @@
 /** The question before a retry of many tasks, whether they are selected, matching or a group. */
 import { type Signal, signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { countAccepted, summaryOf } from "../../src/broker/retry/skipped.ts";
+import { countAccepted, summarizeSkipped } from "../../src/broker/retry/skipped.ts";
 import type { Act, Acted } from "../../src/client/index.ts";
 import { say, skippedText } from "../acting.ts";
 import { actOnAll, tryOut } from "../acting-on-many.ts";
@@ -36,7 +36,7 @@ export async function retryMany(request: Act, wordsFor: (offer: Offer) => Questi
   if (!trial) return;
   const { would, pinned } = trial;
   const { skippedFor = [] } = would;
-  const { warned } = summaryOf(skippedFor);
+  const { warned } = summarizeSkipped(skippedFor);
   const count = would.done + warned.count - warned.unlisted;
   if (would.done === 0 && warned.count === 0) {
     say(would, "retried");
@@ -67,7 +67,7 @@ function Warnings({
   readonly would: Acted;
   readonly accepted: Signal<readonly string[]>;
 }) {
-  const { warned, mayBeDone } = summaryOf(skippedFor);
+  const { warned, mayBeDone } = summarizeSkipped(skippedFor);
   const refused = skippedText({ skippedFor: skippedFor.filter((group) => group.mayBeDone) });
   const choose = (key: string, isAccepted: boolean) => {
     const others = accepted.value.filter((each) => each !== key);

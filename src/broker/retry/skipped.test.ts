@@ -4,7 +4,7 @@ import {
   countAccepted,
   type SkippedGroup,
   skippedTask,
-  summaryOf,
+  summarizeSkipped,
   warningKey,
 } from "./skipped.ts";
 
@@ -24,7 +24,7 @@ test("skipped: ids and times make no other warning, but the name of a step does"
 
 test("skipped: a warning is listed once, and a task needs all of its warnings accepted", () => {
   const groups = groupsOf([["A"], ["A", "B"], ["A"]]);
-  expect(summaryOf(groups).warned).toMatchObject({
+  expect(summarizeSkipped(groups).warned).toMatchObject({
     count: 3,
     warnings: [
       { text: "A", count: 3, example: "t0" },
@@ -37,6 +37,6 @@ test("skipped: a warning is listed once, and a task needs all of its warnings ac
 test("skipped: the lists are bounded, and every task is counted", () => {
   const groups = groupsOf(Array.from({ length: 500 }, (_, index) => [`Warning ${index}`]));
   expect([groups.length, countAccepted(groups, [])]).toEqual([101, 0]);
-  const { warned } = summaryOf(groups);
+  const { warned } = summarizeSkipped(groups);
   expect(warned).toMatchObject({ count: 500, warnings: { length: 20 }, unlisted: 480 });
 });

@@ -3,7 +3,7 @@
  * each distinct warning once. The command and the dashboard's page both import this file.
  *
  * Tasks with the same warnings form a `SkippedGroup`. Groups can be added up over several calls,
- * and `summaryOf` turns them into one entry for each warning.
+ * and `summarizeSkipped` turns them into one entry for each warning.
  */
 
 /** Most groups that keep their warnings. Further tasks are only counted. */
@@ -98,7 +98,7 @@ export function countAccepted(groups: readonly SkippedGroup[], keys: readonly st
 }
 
 /** Separates the tasks whose warnings can be accepted from those whose work may be done. */
-export function summaryOf(
+export function summarizeSkipped(
   groups: readonly SkippedGroup[],
 ): Readonly<Record<"warned" | "mayBeDone", Skipped>> {
   const acceptable = groups.filter(({ mayBeDone }) => !mayBeDone);

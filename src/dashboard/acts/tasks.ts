@@ -36,7 +36,6 @@ import { addSkipped, type SkippedGroup, skippedTask } from "../../broker/retry/s
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
 import type { ManyReport, RetryManyReport, TaskState } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
-import { ACCEPTED } from "../../task/query/pin.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import { readTask } from "../../task/read/task-reader.ts";
@@ -44,7 +43,7 @@ import { viewOf } from "../../task/read/view.ts";
 import { isFinal, TASK_STATES } from "../../task/records/state.ts";
 import { requireRight } from "../access.ts";
 import { failuresWith, failureTest, groupFailures } from "../failure-groups.ts";
-import { authorOf, CHANGED_MAX, type Requester, runOperation } from "../operate.ts";
+import { CHANGED_MAX, type Requester, runOperation } from "../operate.ts";
 import { isWithin, resolveRange } from "../time-range.ts";
 
 type BulkReport = Pick<ManyReport, "ids" | "cursor" | "requested"> &
@@ -212,12 +211,8 @@ export async function retryGroup(
   const nextCursor = tasks.length > batch.length || !complete ? `${revision}/` : undefined;
   const ids = batch.map(({ id }) => id);
   if (dryRun) return responseFor(ids, { cursor: nextCursor, ...skipped, done: tasks.length });
-  const response = await actOnEach(batch, ({ id, revision }) =>
-    app.tasks.retry(id, {
-      by: authorOf(requester.visitor.user),
-      ...(revision !== undefined && { ifRevision: revision }),
-      ...(requester.accepted && { [ACCEPTED]: requester.accepted }),
-    }),
+  const response = await actOnEach(batch, ({ id, revision: ifRevision }) =>
+    runOperation(requester, "tasks.retry", withoutEmptyFields({ id, ifRevision })),
   );
   // Without any success there is no cursor, or the client would continue for ever.
   return { ...response, ...skipped, cursor: response.done > 0 ? nextCursor : undefined };

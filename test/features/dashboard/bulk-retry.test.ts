@@ -1,6 +1,6 @@
 /** A retry of many tasks counts their warnings, and includes those that the user accepts. */
 import { expect, test } from "vitest";
-import { summaryOf } from "../../../src/broker/retry/skipped.ts";
+import { summarizeSkipped } from "../../../src/broker/retry/skipped.ts";
 import { type Act, createClient } from "../../../src/client/index.ts";
 import { defineSync } from "../../support/failed-sync.ts";
 import { failAll, serveDashboard } from "./support.ts";
@@ -41,7 +41,7 @@ test.for(["tasks", "filter", "group"] as const)(
 
     const would = await retry({ dryRun: true });
     expect([would.done, await failed()]).toEqual([1, Object.keys(RESPONSES).sort()]);
-    const { warned, mayBeDone } = summaryOf(would.skippedFor ?? []);
+    const { warned, mayBeDone } = summarizeSkipped(would.skippedFor ?? []);
     expect(warned.warnings).toMatchObject([
       { count: 2, text: expect.stringContaining('"alert mail-') },
       { count: 1, example: "refund", text: expect.stringContaining('"refund"') },

@@ -143,6 +143,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "queues/worker-view",
     "retry/plan",
     "retry/refusal",
+    "retry/skipped",
     "why/silent-workers",
     "why/why",
     "why/why-limit",
