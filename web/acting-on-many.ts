@@ -1,7 +1,7 @@
 /** Actions on all items that match a filter. The first render does not need them. */
 import { addSkipped } from "../src/broker/retry/skipped.ts";
 import { type Act, type Acted, DashboardError } from "../src/client/index.ts";
-import { messageOf, notice, outcomeText, say } from "./acting.ts";
+import { ignoresForm, messageOf, notice, outcomeText, say, working } from "./acting.ts";
 import { client } from "./state.ts";
 
 /** A retry counts this many tasks for its question, and the warnings of those between them. */
@@ -16,6 +16,7 @@ export interface Trial {
 
 /** Counts the tasks for a question. Those that match only later stay out of its action. */
 export async function tryOut(request: Act): Promise<Trial | undefined> {
+  if (ignoresForm(request)) return undefined;
   try {
     // Selected tasks are pinned by their own revisions.
     const asOf = "tasks" in request ? undefined : (await client.value.get("session")).revision;
@@ -35,6 +36,7 @@ export async function tryOut(request: Act): Promise<Trial | undefined> {
  * the user stops it. Resolves to `undefined` unless all are done.
  */
 export async function actOnAll(request: Act, done: string): Promise<Acted | undefined> {
+  if (ignoresForm(request)) return undefined;
   let [all, isStopped] = [NOTHING, false];
   const stop = () => {
     isStopped = true;
@@ -63,15 +65,13 @@ function interruptedText(outcome: string, error: unknown): string {
   if (error instanceof DashboardError && error.status < 500) {
     return `${outcome}, the rest not: ${why}`;
   }
-  const doubt =
-    "The last request may have taken effect. Check what is left, and repeat the action.";
-  return `${outcome}, the rest not confirmed: ${why} ${doubt}`;
+  return `${outcome}, the rest not confirmed: ${why} Repeat the action for what is left.`;
 }
 
 /** Sends the request for the items after those of `before`, and adds up the two answers. */
 async function withNextPart(before: Acted, request: Act): Promise<Acted> {
   const { cursor } = before;
-  const part = await client.value.act({ ...request, ...(cursor && { cursor }) } as Act);
+  const part = await working(client.value.act({ ...request, ...(cursor && { cursor }) } as Act));
   // Each answer about a group has all of its skipped tasks.
   const { skippedFor = [], cautioned = [] } = request.action === "retryGroup" ? NOTHING : before;
   return {

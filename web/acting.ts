@@ -30,6 +30,12 @@ export function waitsForForm(tasks?: readonly { readonly id: string }[]): boolea
   return true;
 }
 
+/** Whether an action would start a task whose form is open, which is then reported. */
+export function ignoresForm(request: Act): boolean {
+  const starts = ["retry", "retryGroup", "run"].includes(request.action);
+  return starts && waitsForForm("tasks" in request ? request.tasks : undefined);
+}
+
 /** A repetition within this time after an action is taken for a slip. */
 export const TWICE_MS = 500;
 const underWay = new Set<string>();
@@ -92,8 +98,7 @@ export function outcomeText(
 
 /** Resolves to `undefined` if the request has failed, and reports that. */
 export async function send(request: Act): Promise<Acted | undefined> {
-  const starts = ["retry", "retryGroup", "run"].includes(request.action);
-  if (starts && waitsForForm("tasks" in request ? request.tasks : undefined)) return undefined;
+  if (ignoresForm(request)) return undefined;
   try {
     return await working(client.value.act(request));
   } catch (error) {

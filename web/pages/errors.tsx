@@ -1,7 +1,6 @@
 import type { ErrorGroup, ErrorMessage } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Heading } from "../parts/basics.tsx";
-import { BulkButton } from "../parts/bulk.tsx";
 import { retryMany } from "../parts/bulk-retry.tsx";
 import { RangePicker, rangeText } from "../parts/range.tsx";
 import { SortBy } from "../parts/sorting.tsx";
@@ -224,9 +223,9 @@ function canRetry(): boolean {
 function RetryGroup({ isGone, ...found }: Found & { readonly isGone: boolean }) {
   if (!canRetry()) return null;
   return (
-    <BulkButton disabled={isGone} run={() => retryGroup(found)}>
+    <button type="button" disabled={isGone} onClick={() => retryGroup(found)}>
       Retry all
-    </BulkButton>
+    </button>
   );
 }
 
@@ -243,9 +242,9 @@ function Messages({ mayRetry, ...found }: Found & { readonly mayRetry: boolean }
           <strong>{each.count.toLocaleString("en")} ×</strong>
           <a href={linkToTask(each.example)}>{each.message}</a>
           {mayRetry && canRetry() && (
-            <BulkButton class="quiet" run={() => retryGroup(found, each)}>
+            <button type="button" class="quiet" onClick={() => retryGroup(found, each)}>
               Retry these
-            </BulkButton>
+            </button>
           )}
         </p>
       ))}

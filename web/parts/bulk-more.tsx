@@ -2,7 +2,7 @@
 import type { TaskQuery, TaskRow } from "../../src/client/index.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import { acceptCodeItems } from "../pages/accept-code.tsx";
-import { actOn, BulkButton, type Deed } from "./bulk.tsx";
+import { actOn, type Deed } from "./bulk.tsx";
 import { actOnMatching } from "./bulk-matching.ts";
 import { Menu, type MenuItem } from "./menu.tsx";
 
@@ -49,9 +49,9 @@ export function BulkMore({
       {onAll
         .filter(({ isDangerous }) => !isDangerous)
         .map(({ label, run }) => (
-          <BulkButton key={label} class="quiet" run={run}>
+          <button type="button" key={label} class="quiet" onClick={run}>
             {label}
-          </BulkButton>
+          </button>
         ))}
     </>
   );

@@ -1,6 +1,4 @@
 /** The actions on selected tasks, or on all that match. */
-import { useSignal } from "@preact/signals";
-import type { ComponentProps } from "preact";
 import type { SeenTask, TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { act, messageOf, notice } from "../acting.ts";
 import { shortId } from "../ids.ts";
@@ -89,24 +87,6 @@ export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
   if (may("retry") && picked.length > 0) await actOn(picked, RETRY);
 }
 
-/** A button that shows that it is working, and ignores clicks meanwhile. */
-export function BulkButton({
-  run,
-  ...rest
-}: ComponentProps<"button"> & { readonly run: () => Promise<void> }) {
-  const isWorking = useSignal(false);
-  const start = async () => {
-    if (isWorking.value) return;
-    isWorking.value = true;
-    try {
-      await run();
-    } finally {
-      isWorking.value = false;
-    }
-  };
-  return <button type="button" aria-busy={isWorking.value} onClick={start} {...rest} />;
-}
-
 /** The buttons above a list. */
 export function Bulk({
   rows,
@@ -135,13 +115,14 @@ export function Bulk({
       {deeds
         .filter(({ action }) => action !== "remove")
         .map((request) => (
-          <BulkButton
+          <button
+            type="button"
             key={request.action}
             disabled={picked.length === 0}
-            run={() => actOn(picked, request)}
+            onClick={() => actOn(picked, request)}
           >
             {request.label}
-          </BulkButton>
+          </button>
         ))}
       {typeof secondary.value === "object" && (
         <secondary.value.BulkMore {...{ rows, picked, filter, deeds, canMeanAll }} />

@@ -121,7 +121,9 @@ test("recovery: one message of a group is retried, and a cut request says how fa
   const route = await second.promise;
   expect(await page.locator('button[aria-busy="true"]').count()).toBe(1);
   await route.abort();
-  await page.getByText("1,000 retried, the rest not confirmed: Failed to fetch.").waitFor();
+  await page
+    .getByText("1,000 retried, the rest not confirmed: The server did not answer.")
+    .waitFor();
   const { items } = await served.app.tasks.failed();
   const codes = items.map(({ error }) => error.message.slice(5, 8));
   expect(codes.sort()).toEqual(["421", "421", "421", "550", "550"]);
