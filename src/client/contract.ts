@@ -438,12 +438,6 @@ export interface SeenTask {
   readonly revision?: number;
 }
 
-/** A task that a retry has skipped. It can be passed back in `tasks`. */
-export interface CautionedTask extends SeenTask {
-  /** Its plan has warnings. Otherwise its work may be done already. */
-  readonly hasWarnings?: true;
-}
-
 /** Actions on tasks. */
 export type TaskAction = "cancel" | "retry" | "remove" | "run" | "edit";
 
@@ -582,11 +576,8 @@ export interface Acted {
   readonly warned?: readonly string[];
   /** The same tasks, counted by their warnings. */
   readonly skippedFor?: readonly SkippedGroup[] | undefined;
-  /**
-   * Those of them that a person may retry together after one question: their plans have only
-   * cautions, or only warnings that can be accepted.
-   */
-  readonly cautioned?: readonly CautionedTask[];
+  /** Those of them whose plans have cautions, but no warnings. */
+  readonly cautioned?: readonly SeenTask[];
   /** For a purge: the number of removed tasks. */
   readonly removed?: number | undefined;
   /** For a cancel: how many of `done` were only asked to stop; absent if none. */

@@ -11,13 +11,14 @@ const ASKED_MAX = 1_000;
 
 /** Retries them if the user insists, except those that have changed, as by a resolve. */
 export async function askAboutCautioned(acted: Acted | undefined): Promise<void> {
-  const tasks = (acted?.cautioned ?? []).filter((task) => !task.hasWarnings).slice(0, ASKED_MAX);
+  const tasks = (acted?.cautioned ?? []).slice(0, ASKED_MAX);
   if (tasks.length === 0) return;
   const answer = await confirm({
     title: `The work of ${counted(tasks.length, "task")} may be done already`,
     text:
-      "A task or step with atMostOnce had begun, or a result was refused, so a retry could do " +
-      "the work twice. Open each task and check. If its work is done, press Resolve there.",
+      "A task or step with atMostOnce had begun, a result was refused, or a cancelled handler " +
+      "had not stopped, so a retry could do the work twice. Open each task and check. If its " +
+      "work is done, press Resolve there.",
     details: (
       <ul class="plan">
         {tasks.map(({ id }) => (

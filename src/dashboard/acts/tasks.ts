@@ -256,13 +256,11 @@ async function applySkips(
   };
 }
 
-/** Reports the skipped tasks: `warned` has all, and `cautioned` those that a question can cover. */
+/** Reports the skipped tasks: `warned` has all, and `cautioned` those without a warning. */
 function skippedOf(warned: RetryManyReport["warned"]): SkippedTasks {
-  const cautioned = warned.flatMap(({ id, revision, warnings, mayBeDone }) => {
-    const hasWarnings = warnings.length > 0;
-    if (revision === undefined || (hasWarnings && mayBeDone)) return [];
-    return [{ id, revision, ...(hasWarnings && { hasWarnings }) }];
-  });
+  const cautioned = warned.flatMap(({ id, revision, warnings }) =>
+    warnings.length === 0 && revision !== undefined ? [{ id, revision }] : [],
+  );
   return { warned: warned.map(({ id }) => id), cautioned };
 }
 
@@ -323,7 +321,7 @@ function requireTasks(list: unknown): readonly SeenTask[] {
   for (const [index, task] of list.entries()) {
     // A task from an answer may be passed back whole.
     const isFromAnswer = task?.revision !== undefined && task.state !== undefined;
-    if (!isFromAnswer) requireKnownKeys(`tasks[${index}]`, task, ["id", "revision", "hasWarnings"]);
+    if (!isFromAnswer) requireKnownKeys(`tasks[${index}]`, task, ["id", "revision"]);
   }
   return list;
 }

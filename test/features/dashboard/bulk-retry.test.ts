@@ -47,7 +47,7 @@ test.for(["tasks", "filter", "group"] as const)(
       { count: 1, example: "refund", text: expect.stringContaining('"refund"') },
     ]);
     expect(mayBeDone).toMatchObject({ count: 1, ids: ["once"] });
-    expect(would.cautioned?.map(({ id }) => id).sort()).toEqual(["mail-1", "mail-2", "refund"]);
+    expect(would.cautioned).toEqual([]);
 
     const accept = [warned.warnings[0], ...mayBeDone.warnings].map((warning) => warning?.key);
     expect(await retry({ accept })).toMatchObject({ done: 3 });

@@ -28,12 +28,7 @@ test("refusal: operations and actions refuse, skip and force alike", async () =>
     expect(acted).toMatchObject({ done: 0, warned: [expect.any(String)] });
   }
   const all = { action: "retry", filter: { tab: "failed" } } as const;
-  const cautioned = [
-    { id: "order", revision: expect.any(Number), hasWarnings: true },
-    { id: "payout", revision: expect.any(Number) },
-  ];
-  const skipped = await client.act(all);
-  expect([skipped.done, new Set(skipped.cautioned)]).toEqual([0, new Set(cautioned)]);
+  expect(await client.act(all)).toMatchObject({ done: 0, cautioned: tasks });
   expect(await client.act({ ...all, force: true })).toMatchObject({ ids: ["order"] });
   expect(await client.act({ action: "retry", tasks, force: true })).toMatchObject({ done: 1 });
 });
