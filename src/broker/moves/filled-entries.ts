@@ -28,7 +28,8 @@ export async function withFilledEntries(
 ): Promise<Part[]> {
   const unsure = new Set(removals.filter(({ entry }) => !namesOwnKey(entry)));
   const filledAt = unsure.size === 0 ? 0 : await fillRevision(store);
-  // `etask store repair` indexes a task that an older release has ended later. It shares no entry.
+  // compat(data): `etask store repair` indexes a task that an older release has ended later. It
+  // shares no entry.
   const isOlder = ({ key, modRevision }: Entry) =>
     modRevision < filledAt || (filledAt > 0 && !key.includes("#"));
   const older = [...unsure].filter(({ entry }) => isOlder(entry));

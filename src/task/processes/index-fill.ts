@@ -59,8 +59,9 @@ export async function fillIndex(store: Store, { clock, onProgress }: FillDeps): 
 }
 
 /**
- * A step of its own, so that the wait is not repeated after an interruption. Older releases have
- * left the entries of the tasks that they have changed, if these came from users' transactions.
+ * A step of its own, so that the wait is not repeated after an interruption.
+ * compat(data): older releases have left the entries of the tasks that they have changed, if these
+ * came from users' transactions.
  */
 async function prepare(store: Store, clock: Clock) {
   await Promise.all([clock.sleep(FILL_DELAY_MS), dropStaleEntries(store)]);

@@ -1,6 +1,7 @@
 /**
- * Corrects the index of tasks after damage, or after a process of an older release has changed
- * tasks. Each correction applies only if its task is unchanged, so workers may run meanwhile.
+ * Corrects the index of tasks after damage. compat(data): also after a process of an older release
+ * has changed tasks. Each correction applies only if its task is unchanged, so workers may run
+ * meanwhile.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";

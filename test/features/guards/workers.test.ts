@@ -656,7 +656,7 @@ test("a worker that deletes the message of an old cancel still obeys a new one",
   const deletion = await world.hold(message, () => app.tasks.cancel("a", { undo: false }));
   calls[0]?.end.resolve(undefined);
   // The worker takes the task again, but learns of that only after the second cancel.
-  await world.drive(app.tasks.retry("a"));
+  await world.drive(app.tasks.retry("a", { force: true }));
   await world.until(async () => (await scene.view())?.state === "running");
   await world.drive(app.tasks.cancel("a"));
   await world.clock.settle();
