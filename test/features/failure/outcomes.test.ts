@@ -229,7 +229,8 @@ test("history: only the last attempts are kept, and the sweep leaves none", {
   );
   await world.clock.advance(5 * 60_000);
   const { entries } = await world.store.range({ start: "", end: "\x7f" });
-  const left = entries.map(({ key }) => key).filter((key) => !/^(meta|worker|beat|stat)/.test(key));
+  const stays = /^(meta|worker|beat|stat|lane)/;
+  const left = entries.map(({ key }) => key).filter((key) => !stays.test(key));
   expect(left.filter((key) => !key.endsWith("~"))).toEqual([]);
 });
 

@@ -18,7 +18,7 @@ class DisorderlyStore extends PassingStore {
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const keys = parts.flatMap(({ writes }) => writes.map(({ key }) => key));
-    const begins = (location: string) => keys.some((key) => key.endsWith(`.${location}#spec`));
+    const begins = (location: string) => keys.some((key) => key.endsWith(`/rows.${location}#spec`));
     if (begins("00000")) await this.#laterBegan.promise;
     const results = await super.commit(parts);
     if (begins("00199")) this.#laterBegan.resolve(undefined);
@@ -33,7 +33,11 @@ async function findingsFor(asked: (location: number) => number): Promise<readonl
   const work = defineTask({ name: "work", run: (_: unknown) => undefined });
   const all = defineTask({
     name: "all",
-    run: async (_: { n: number }, ctx) => void (await ctx.map(work, rows)),
+    async run(_: { n: number }, ctx) {
+      // A process's first commit for a lane of the index is never overtaken, so it is made here.
+      await ctx.map(work, Array(COUNT).fill({}), { as: "first" });
+      await ctx.map(work, rows, { as: "rows" });
+    },
   });
   await using app = await createApp({ store, tasks: [work, all] });
   const recorder = new Recorder(app.store);
