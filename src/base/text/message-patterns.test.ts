@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { hasPattern, patternsOf } from "./message-patterns.ts";
+import { shortened } from "./printable.ts";
 
 test.for<[message: (kind: string, id: number) => string, kinds: string[], pattern: string]>([
   [(code, id) => `SMTP ${code} for user${id}@a.org`, ["421", "550"], "SMTP 421 for …@a.org"],
@@ -25,4 +26,21 @@ test("patterns: a message must fit whole, word by word", () => {
   const messages = ["SMTP 42", "SMTP 421", "SMTP 42 x", "SMTP"];
   expect(messages.filter((each) => hasPattern(each, "SMTP 42"))).toEqual(["SMTP 42"]);
   expect(messages.filter((each) => hasPattern(each, "… 42"))).toEqual(["SMTP 42"]);
+});
+
+test("patterns: where a long message was cut makes no difference", () => {
+  const messages = Array.from({ length: 200 }, (_, id) => {
+    const start = `SMTP ${id < 2 ? 550 : 421} for ${"a".repeat(id % 40)}${id}@a.org: `;
+    return shortened(start + "the server cannot take it now; ".repeat(20), 500);
+  });
+  const patterns = [...new Set(patternsOf(messages))];
+  expect(patterns.map((pattern) => pattern.slice(0, 10))).toEqual(["SMTP 550 f", "SMTP 421 f"]);
+  const fitting = patterns.map((pattern) => messages.filter((each) => hasPattern(each, pattern)));
+  expect(fitting).toEqual([messages.slice(0, 2), messages.slice(2)]);
+});
+
+test("patterns: a message's own … stands for no other word", () => {
+  const messages = ["SMTP … now", "SMTP 550 now"];
+  const [pattern = ""] = patternsOf(messages);
+  expect(messages.filter((each) => hasPattern(each, pattern))).toEqual(["SMTP … now"]);
 });

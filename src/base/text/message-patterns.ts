@@ -8,6 +8,10 @@
 export const PATTERNS_MAX = 10;
 
 const ANY_WORD = "…";
+/** Replaces a message's own `…`, which must match no other word. */
+const DOTS = "...";
+/** How many words count of a message that was shortened. */
+const SHORTENED_WORDS_MAX = 80;
 /** A quotation counts as one word, and so does each separator. */
 const WORDS = /"[^"]*"|'[^']*'|`[^`]*`|[^\s,;:()/@="'`]+|./gs;
 
@@ -33,7 +37,10 @@ export function hasPattern(message: string, pattern: string): boolean {
 }
 
 function wordsOf(message: string): string[] {
-  return message.match(WORDS) ?? [];
+  const words = message.replaceAll(ANY_WORD, DOTS).match(WORDS) ?? [];
+  if (!message.endsWith(ANY_WORD)) return words;
+  // The place of the cut depends on the lengths of ids, so it must not tell messages apart.
+  return [...words.slice(0, Math.min(words.length - 1, SHORTENED_WORDS_MAX)), DOTS];
 }
 
 /** The places of the words that stay. The least varied ones are tried first. */
