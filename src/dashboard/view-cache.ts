@@ -3,10 +3,11 @@
  * ten people on one page cost as much as one. A read is aborted once nobody waits for it.
  *
  * Browsers that receive live updates poll this cache. For them a view is read again every second.
- * Only its own cost makes that rarer: one that takes 1 s is read again 8 s later.
+ * Only its own cost makes that rarer: one that keeps taking 1 s is read again 8 s later.
  */
 import type { App } from "../app/app.ts";
 import { onAbort } from "../base/async/aborted.ts";
+import { remember } from "../base/collections/remember.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { whileAvailable } from "../diagnosis/availability.ts";
 import type { Visitor } from "./access.ts";
@@ -15,6 +16,7 @@ import { type View, viewDepsAt } from "./views/view.ts";
 
 const ENTRIES_MAX = 100;
 const CACHE_BYTES_MAX = 32 * 1_048_576;
+const DURATIONS_MAX = 1_000;
 
 const INTERVAL_MS_DEFAULT = 1_000;
 /** A read may take this long for free. Each further millisecond costs `PAUSE_FACTOR` of pause. */
@@ -60,6 +62,8 @@ export class ViewCache {
   readonly #clock: Clock;
   readonly #redact: Redact | undefined;
   readonly #cache = new Map<string, Entry>();
+  /** How long the last read for each key took. It outlasts the answer. */
+  readonly #lastTookMs = new Map<string, number>();
 
   constructor(app: App, clock: Clock, redact?: Redact) {
     this.#app = app;
@@ -90,7 +94,7 @@ export class ViewCache {
     // Delete first, so that the map stays ordered by age.
     this.#cache.delete(key);
     this.#cache.set(key, entry);
-    void this.#fill(entry, request, isCurrent ? cached : undefined);
+    void this.#fill(key, entry, request, isCurrent ? cached : undefined);
     return waitFor(entry, signal);
   }
 
@@ -100,14 +104,16 @@ export class ViewCache {
   }
 
   /** Waits for the `previous` read, so that however many ask, a view is read once at a time. */
-  async #fill(entry: Entry, request: ViewRequest, previous: Entry | undefined): Promise<void> {
+  async #fill(key: string, entry: Entry, request: ViewRequest, previous?: Entry): Promise<void> {
     await previous?.result.promise.catch(() => {});
     const clock = this.#clock;
     entry.startedAt = clock.monotonic();
     try {
       const computing = this.#compute(request, entry.stop.signal);
       const answer = await whileAvailable(this.#app.checkedStore, clock, computing);
-      entry.expiresAt = expiryOf(request, entry.startedAt, clock.monotonic());
+      const endedAt = clock.monotonic();
+      const costMs = this.#costOf(key, endedAt - entry.startedAt);
+      entry.expiresAt = expiryOf(request, entry.startedAt, endedAt, costMs);
       entry.bytes = answer.text.length;
       entry.result.resolve(answer);
     } catch (error) {
@@ -123,6 +129,13 @@ export class ViewCache {
     const deps = await viewDepsAt(this.#app, this.#clock, query, signal);
     const answer = await view.read({ ...deps, ...this.redactionFor(visitor), payloads });
     return { text: JSON.stringify(answer), after: view.after?.(answer), readAt };
+  }
+
+  /** The shorter of the last two reads, because anything can hold up one, even another view. */
+  #costOf(key: string, tookMs: number): number {
+    const lastTookMs = this.#lastTookMs.get(key) ?? tookMs;
+    remember(this.#lastTookMs, key, tookMs, DURATIONS_MAX);
+    return Math.min(tookMs, lastTookMs);
   }
 
   /** Drops the answers that have expired, and then the oldest until the rest fit. */
@@ -146,11 +159,16 @@ function newEntry(): Entry {
 }
 
 /** Until when followers get the answer of a read. */
-function expiryOf({ view, query }: ViewRequest, startedAt: number, endedAt: number): number {
+function expiryOf(
+  { view, query }: ViewRequest,
+  startedAt: number,
+  endedAt: number,
+  costMs: number,
+): number {
   // The past does not change any more.
   if (query.has("at")) return endedAt + PAUSE_MS_MAX;
   const { intervalMs = INTERVAL_MS_DEFAULT } = view;
-  const pauseMs = Math.min(PAUSE_FACTOR * (endedAt - startedAt - CHEAP_MS), PAUSE_MS_MAX);
+  const pauseMs = Math.min(PAUSE_FACTOR * (costMs - CHEAP_MS), PAUSE_MS_MAX);
   return Math.max(startedAt + intervalMs, endedAt + pauseMs);
 }
 

@@ -74,6 +74,20 @@ test("dashboard: no view is older than 2 s beside an expensive one", async () =>
   expect(new Set(heard("errors").flatMap(({ answer }) => answer?.at ?? [])).size).toBe(2);
 });
 
+test("dashboard: a single slow read does not pause a cheap view", async () => {
+  await using world = createWorld();
+  const readMs = { task: 20 };
+  const { follow } = await timedViews(world, readMs, (_name, at) => {
+    // One read is held up, as by a busy process or a failover.
+    readMs.task = at - startedAt > 4_000 && at - startedAt <= 4_500 ? 2_000 : 20;
+    return { at };
+  });
+  const startedAt = world.clock.monotonic();
+  const heard = await world.drive(follow(["task"]));
+  expect(oldestOf(heard("task"))).toBeGreaterThan(2_000);
+  expect(oldestOf(heard("task"))).toBeLessThan(3_000);
+});
+
 test("dashboard: ten followers cost as much as one, also of a refused view", async () => {
   const readsOf = async (followers: number) => {
     await using world = createWorld();
