@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { expect, onTestFinished, test } from "vitest";
 import { UnrecoverableError } from "../../../src/bullmq/index.ts";
 import { createDashboard } from "../../../src/dashboard/index.ts";
+import { defineTask } from "../../../src/index.ts";
 import { failAlways, openShop } from "./shop.ts";
 
 test("bullmq: a limiter is shown and changed as the limit of its queue", async () => {
@@ -124,4 +125,20 @@ test("bullmq: only a Queue adds a job, and an edit must leave it a job", async (
     name: "later",
     data: { to: "ada" },
   });
+});
+
+test("bullmq: a retry of many tasks into another queue skips the jobs", async () => {
+  const { world, app, add, work } = await openShop();
+  await work(failAlways);
+  const plain = defineTask({ name: "plain", retry: { attempts: 1 }, run: failAlways });
+  await app.addTasks([plain]);
+  await world.drive(app.createWorker({ queues: ["default"] }).start());
+  const job = await add("now");
+  const { id } = await world.drive(app.tasks.enqueue("plain"));
+  await world.clock.advance("5s");
+  for (const dryRun of [true, false]) {
+    const report = await world.drive(app.tasks.retryMany({ change: { queue: "other" }, dryRun }));
+    expect(report).toMatchObject({ ids: [id], skipped: 1 });
+  }
+  expect(await app.tasks.get(job)).toMatchObject({ state: "failed", queue: "bull-mail" });
 });
