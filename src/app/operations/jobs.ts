@@ -1,6 +1,6 @@
 /**
  * Only a `Queue` of `etask/bullmq` can add a job: it alone has the options that decide the job's
- * attempts and removal. So the command and the HTTP API enqueue none.
+ * attempts and removal. So the command and the HTTP API enqueue and schedule none.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { marksOf } from "../../base/values/marks.ts";
@@ -14,6 +14,7 @@ export async function refuseJobs({ registry, services }: TasksDeps, name: string
   if (!marks?.ownWorker) return;
   throw new InvalidOptionsError(
     `The tasks of ${name} are jobs of etask/bullmq, which get their names and options from a ` +
-      "Queue. Add the job in your code, with queue.add(name, data). Nothing was enqueued.",
+      "Queue. Add the job in your code, with queue.add(name, data) or queue.upsertJobScheduler. " +
+      "Nothing was changed.",
   );
 }

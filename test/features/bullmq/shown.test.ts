@@ -112,6 +112,8 @@ test("bullmq: only a Queue adds a job, and an edit must leave it a job", async (
     const [type, input] = [{ name: "bull-mail", queue: "bull-mail" }, { to: "ada" }];
     expect(await call("tasks.enqueue", { ...type, input })).toContain("queue.add(name, data)");
     expect(await call("tasks.enqueueMany", { ...type, items: [{ input }] })).toContain("queue.add");
+    const schedule = { name: "hourly", task: "bull-mail", every: "1h", input };
+    expect(await call("schedules.create", schedule)).toContain("upsertJobScheduler");
     expect(await call("tasks.edit", { id: waiting, input })).toContain("must have name, data");
     expect(await call("tasks.retry", { id: failed, input })).toContain("must have name, data");
     expect(await call("tasks.edit", { id: waiting, queue: "other" })).toContain(
