@@ -5,15 +5,17 @@
  * If errors are redacted for the user, the groups are formed again from the redacted errors, so
  * that neither the groups nor their keys reveal hidden text.
  */
+import { Breather } from "../base/async/breather.ts";
 import { commonMessage } from "../base/text/common-message.ts";
-import { hasPattern, PATTERNS_MAX, patternsOf } from "../base/text/message-patterns.ts";
 import { sharedMessage } from "../base/text/shared-message.ts";
+import { systemClock } from "../base/time/clock.ts";
 import type { ErrorMessage } from "../client/contract.ts";
 import { readRetrying } from "../diagnosis/retries.ts";
 import type { DeadLetter, Store } from "../index.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { firstCoded } from "../task/failure.ts";
 import { redactedDeadLetter } from "../task/query/dead-letter.ts";
+import { hasPattern, PATTERNS_MAX, patternsOf } from "./message-patterns.ts";
 import type { Redaction } from "./redaction.ts";
 import { isWithin, type RangeMs } from "./time-range.ts";
 
@@ -64,7 +66,8 @@ export async function groupFailures(
   failures: readonly DeadLetter[],
   { redact, mayHideData }: Redaction,
 ): Promise<FailureGroup[]> {
-  const groups = mergeGroups(failures.map((failure) => groupOf(failure, [failure])));
+  const breather = new Breather(systemClock);
+  const groups = mergeGroups(await breather.map(failures, (one) => groupOf(one, [one])));
   if (!mayHideData) return groups;
   // Reading every task would cost too much, so the newest one represents its group.
   const newest = groups.slice(0, GROUPS_SHOWN_MAX);
@@ -104,7 +107,8 @@ export async function distinctMessages(
   redaction: Redaction,
 ): Promise<ErrorMessage[]> {
   const failures = await visibleFailures(store, group, redaction);
-  const patterns = patternsOf(failures.map(({ error }) => error.message));
+  const messages = failures.map(({ error }) => error.message);
+  const patterns = await patternsOf(messages, new Breather(systemClock));
   const byPattern = Map.groupBy(failures, (_, index) => patterns[index] ?? "");
   if (byPattern.size < 2) return [];
   return [...byPattern]

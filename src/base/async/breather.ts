@@ -27,4 +27,14 @@ export class Breather {
     await nextTurn(this.#clock);
     this.#since = this.#clock.monotonic();
   }
+
+  /** Like `items.map(work)`, with a breath between two items whenever one is due. */
+  async map<Item, Result>(items: Iterable<Item>, work: (item: Item) => Result): Promise<Result[]> {
+    const results: Result[] = [];
+    for (const item of items) {
+      results.push(work(item));
+      if (this.isDue) await this.breathe();
+    }
+    return results;
+  }
 }

@@ -4,6 +4,8 @@
  * that differs from task to task goes, such as an id: `SMTP 421 for …` and `SMTP 550 for …`.
  */
 
+import type { Breather } from "../base/async/breather.ts";
+
 /** The number of patterns that a person can take in. */
 export const PATTERNS_MAX = 10;
 
@@ -16,11 +18,16 @@ const SHORTENED_WORDS_MAX = 80;
 const WORDS = /"[^"]*"|'[^']*'|`[^`]*`|[^\s,;:()/@="'`]+|./gs;
 
 /** Returns the pattern of each message, in their order. */
-export function patternsOf(messages: readonly string[]): string[] {
-  const rows = messages.map(wordsOf);
-  const sameLength = Map.groupBy(rows, ({ length }) => length);
-  const kept = new Map([...sameLength].map(([length, alike]) => [length, keptPlaces(alike)]));
-  return rows.map((words) =>
+export async function patternsOf(
+  messages: readonly string[],
+  breather: Breather,
+): Promise<string[]> {
+  const rows = await breather.map(messages, wordsOf);
+  const kept = new Map<number, Set<number>>();
+  for (const [length, alike] of Map.groupBy(rows, ({ length }) => length)) {
+    kept.set(length, await keptPlaces(alike, breather));
+  }
+  return breather.map(rows, (words) =>
     words.map((word, at) => (kept.get(words.length)?.has(at) ? word : ANY_WORD)).join(""),
   );
 }
@@ -44,15 +51,18 @@ function wordsOf(message: string): string[] {
 }
 
 /** The places of the words that stay. The least varied ones are tried first. */
-function keptPlaces(rows: readonly (readonly string[])[]): Set<number> {
-  const places = (rows[0] ?? [])
-    .map((_, at) => ({ at, values: new Set(rows.map((words) => words[at])).size }))
-    .sort((a, b) => a.values - b.values);
+async function keptPlaces(rows: readonly string[][], breather: Breather): Promise<Set<number>> {
+  const places = await breather.map(rows[0]?.keys() ?? [], (at) => ({
+    at,
+    values: new Set(rows.map((words) => words[at])).size,
+  }));
+  places.sort((a, b) => a.values - b.values);
   const kept = new Set<number>();
   let patterns = rows.map(() => "");
   let count = 1;
   for (const { at, values } of places) {
     if (values > 1) {
+      if (breather.isDue) await breather.breathe();
       const finer = rows.map((words, row) => `${patterns[row]}\0${words[at]}`);
       const finerCount = new Set(finer).size;
       // The first difference is shown if it is short or repeats; a further one must do both.
