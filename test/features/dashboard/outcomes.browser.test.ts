@@ -218,6 +218,25 @@ test("a schedule is edited on its page, and shows its jitter and its pause", asy
   expect(watched.faults).toEqual(["400", "409"].map((status) => expect.stringContaining(status)));
 });
 
+test("a schedule that has ended says why", async () => {
+  const clock = createWrongClock(systemClock, -3_600_000);
+  await using served = await serveDashboard(
+    [defineTask({ name: "scrub", run() {} })],
+    {},
+    { clock },
+  );
+  const { schedules } = served.app;
+  const soon = new Date(clock.now() + 1_800_000);
+  await schedules.create("once", { task: "scrub", at: soon });
+  await schedules.create("often", { task: "scrub", every: "10m", end: soon });
+  clock.skewMs = 0;
+  await served.app.createWorker().start();
+  await using watched = await openPage(browser, `${served.url}#/schedule/once`);
+  await watched.page.getByText("None: its only run was due").waitFor();
+  await goTo(watched.page, "schedule/often");
+  await watched.page.getByText("None: no more run is due before its end").waitFor();
+});
+
 test("a schedule's form keeps the draft across kinds of timing, and all that it does not show", async () => {
   await using served = await serveDashboard();
   const { schedules, store } = served.app;

@@ -1,8 +1,9 @@
 /** From what somebody knows to the page that he wants, in a real browser. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { defineTask } from "../../../src/index.ts";
 import { defineQuickTask } from "../../support/tasks.ts";
-import { goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
+import { failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 describe("search", () => {
   let browser: Browser;
@@ -41,6 +42,18 @@ describe("search", () => {
     await page.keyboard.press("Enter");
     await page.getByRole("link", { name: "order/0" }).waitFor();
     await expect.poll(() => page.getByRole("row").count()).toBe(3);
+    expect(watched.faults).toEqual([]);
+  });
+
+  test("the filter Error leads from a message to the search for it", async () => {
+    const mail = defineTask({ name: "mail", run: () => Promise.reject(new Error("Mailbox full")) });
+    await using served = await serveDashboard([mail]);
+    await failAll(served.app, [await mail.delay(undefined, { id: "to-ada" })]);
+    await using watched = await openPage(browser, `${served.url}#/tasks?tab=failed&error=Mailbox`);
+    const { page } = watched;
+    await page.getByText("The filter Error takes the whole name or code").waitFor();
+    await page.getByRole("link", { name: "search for this text instead" }).click();
+    await page.getByRole("link", { name: "to-ada" }).waitFor();
     expect(watched.faults).toEqual([]);
   });
 

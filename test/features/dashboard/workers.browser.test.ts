@@ -30,6 +30,18 @@ describe("workers", () => {
   });
   afterAll(() => browser.close());
 
+  test("a queue with only scheduled tasks and no worker is not shown as active", async () => {
+    await using served = await serveDashboard();
+    await served.app.tasks.enqueue("remind", null, { queue: "mail", in: "1h" });
+    await using watched = await openPage(browser, `${served.url}#/queues`);
+    const { page } = watched;
+    const state = page.getByRole("row", { name: /^mail/ }).locator(".state");
+    expect(await state.textContent()).toBe("no worker");
+    expect(await state.getAttribute("class")).not.toContain("succeeded");
+    await page.getByRole("link", { name: "mail", exact: true }).click();
+    await page.getByText("its scheduled tasks will not start when they are due").waitFor();
+  });
+
   test("the page of a node shows its calls, waiting tasks and permits", async () => {
     const limit = { across: "disks", running: 2 };
     const format = rpcTask<string>({
