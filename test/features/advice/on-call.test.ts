@@ -205,6 +205,28 @@ test.each([
   expect(stage.posts).toEqual([]);
 });
 
+test.each([
+  ["the same work", { input: "all", app: "shop" }, true],
+  ["another input", { input: "europe", app: "shop" }, false],
+  ["another app", { input: "all", app: "admin" }, false],
+])("on call: workers without a release, and two schedules with %s", async (_, next, isPosted) => {
+  await using stage = new Stage();
+  const start = (name: string, { input, app }: typeof next) => {
+    const task = defineTask({ name: "digest", run: (_: string) => {} });
+    const schedules = [defineSchedule({ name, task, input, every: "1h" })];
+    return deploy(stage, [task], { queues: ["default"] }, { name: app, schedules });
+  };
+  await stage.start([UNRELATED]);
+  await start("old", { input: "all", app: "shop" });
+  await stage.skip("5m");
+  await start("new", next);
+  await stage.skip("29m");
+  expect(stage.posts).toEqual([]);
+  await stage.skip("3m");
+  const post = expect.stringMatching(/worker-outdated: schedules new and old do the same work/);
+  expect(stage.posts).toEqual(isPosted ? [post] : []);
+});
+
 test("on call: a healthy quarter of an hour with a deploy posts nothing", async () => {
   await using stage = new Stage();
   const release = await startDeploys(stage);
