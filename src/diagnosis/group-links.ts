@@ -58,6 +58,13 @@ export function errorPrefix(failing: readonly TaskView[], see: RedactTask): stri
   return shown.error ? failurePrefix(shown.error, isOneNode ? nodeOf(shown) : undefined) : "";
 }
 
+/** Whether errors that have no code to tell them apart differ in the messages that are shown. */
+export function hasDifferentMessages(failing: readonly TaskView[], see: RedactTask): boolean {
+  const errors = failing.flatMap((task) => see(task).error ?? []);
+  const withoutCodes = errors.filter((error) => codesOf(error).length === 0);
+  return new Set(withoutCodes.map(({ message }) => message)).size > 1;
+}
+
 /** The links of failing tasks. If they are steps, `workflow` is the type of their workflow. */
 export function failingLinks(
   tasks: readonly TaskView[],

@@ -4,6 +4,7 @@ import { defineSchedule } from "../../../src/schedule/define-schedule.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { diagnose } from "../../support/diagnose.ts";
 import { crashWorkers } from "./crashes.ts";
 import { SHOP, startDeploys, UNRELATED } from "./deploys.ts";
 import { failAfterHandling } from "./ended-cases.ts";
@@ -225,6 +226,23 @@ test.each([
   await stage.skip("3m");
   const post = expect.stringMatching(/worker-outdated: schedules new and old do the same work/);
   expect(stage.posts).toEqual(isPosted ? [post] : []);
+});
+
+test("doctor: failures with different messages do not all get that of the newest", async () => {
+  await using stage = new Stage();
+  const run = (message: string) => Promise.reject(new Error(message));
+  const [mail, sms] = [defineTask({ name: "mail", run }), defineTask({ name: "sms", run })];
+  await stage.start([mail, sms]);
+  await mail.delayMany(Array(30).fill("SMTP 421 try later"));
+  await sms.delayMany(Array(3).fill("No credit"));
+  await stage.skip("5s");
+  await mail.delay("SMTP 550 no such user");
+  await stage.skip("5s");
+  const findings = await stage.world.drive(diagnose(stage.world.store, stage.world.clock));
+  expect(findings.filter(({ code }) => code === "failed").map(({ cause }) => cause)).toEqual([
+    "Different messages, such as Error: SMTP 550 no such user",
+    "Error: No credit",
+  ]);
 });
 
 test("on call: a healthy quarter of an hour with a deploy posts nothing", async () => {
