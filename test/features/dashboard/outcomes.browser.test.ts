@@ -99,11 +99,11 @@ test("a limit says which key it holds up, and rows lose the figures of what is g
   await row(/^api .* tasks wait$/);
   await goTo(page, "limit/api");
   await row(/^anna 1 in 1h 1 1 full /);
-  await row(/^ben 7 in 1m \(override\) 0 0 open /);
+  await row(/^ben 7 in 1m \(override\) 0 0 not in use /);
   await page.getByRole("button", { name: "Set api for ben" }).click();
   await page.getByLabel("Task starts").fill("");
   await page.getByRole("dialog").getByRole("button", { name: "Set" }).click();
-  await row(/^ben 1 in 1h 0 0 open /);
+  await row(/^ben 1 in 1h 0 0 not in use /);
   await app.limits.pause("api");
   await row(/^ben 1 in 1h 0 0 paused /);
 
