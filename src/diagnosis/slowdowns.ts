@@ -41,7 +41,10 @@ export function slowdowns(types: TimesByType, now: number): Finding[] {
     const earlierMeans = before.map(meanRunMs).sort((a, b) => a - b);
     const usualMs = earlierMeans[Math.floor((before.length - 1) / 2)];
     if (usualMs === undefined || ms < Math.max(SLOW_MS, SLOWDOWN_MIN * usualMs)) return [];
-    if (!isUnusual(sumOf(periods.slice(from)), sumOf(before))) return [];
+    const slow = periods.slice(from);
+    // A replay waits a while before it pauses, which says nothing about the speed of the work.
+    if (slow.every(({ ran, snoozed }) => snoozed === timesCounted(ran))) return [];
+    if (!isUnusual(sumOf(slow), sumOf(before))) return [];
     const usual = usualMs < 1_000 ? `${Math.ceil(usualMs)}ms` : ageText(usualMs);
     const headline = `${name} tasks have become slower: they take ${ageText(ms)} instead of ${usual}`;
     const statement = { headline, subject: { kind: "type", name } } as const;

@@ -70,6 +70,23 @@ test.each([
   expect([await stage.stateOf("new"), stage.effects]).toEqual(["succeeded", ["old", "new"]]);
 });
 
+test("on call: the tries of paused workflows are no slowdown", async () => {
+  await using stage = new Stage();
+  const release = await startDeploys(stage);
+  const enqueueTen = async () => {
+    for (let n = 0; n < 10; n += 1) await stage.app.tasks.enqueue("order", null, { queue: SHOP });
+  };
+  await release([orderOf(stage, () => {})]);
+  await enqueueTen();
+  await stage.skip("2m");
+  await enqueueTen();
+  await stage.skip("2m");
+  await release([orderOf(stage, () => {}, "pay")]);
+  await stage.skip("9m");
+  expect(stage.posts.join()).toContain("replay-failed");
+  expect(stage.posts.join()).not.toContain("slowdown");
+});
+
 test("on call: a stopped schedule catches up when its worker returns", async () => {
   await using stage = new Stage();
   await stage.start([UNRELATED]);
