@@ -57,7 +57,7 @@ function pageAt(path: string): Page {
 }
 
 describe("as printed, in an empty folder", { timeout: SHELL_MS_MAX }, () => {
-  test("the program of the README greets and stops, and why shows its sleep", async () => {
+  test("the programs of the README retry and greet, and why shows the sleep", async () => {
     const { blocks, prose } = pageAt("README.md");
     const inProse = (pattern: RegExp) => pattern.exec(prose)?.[0] ?? `no ${pattern}`;
     const sessions = blocks.filter(({ language }) => language === "console");
@@ -68,6 +68,7 @@ describe("as printed, in an empty folder", { timeout: SHELL_MS_MAX }, () => {
     await reader.follow(
       blocks.filter((block) => !sessions.includes(block) && !block.text.startsWith("npm run demo")),
     );
+    expect(await reader.run(inProse(/node mail\.ts/))).toContain(inProse(/Sent to [^`]+/));
     expect(await reader.start(welcome.command, "Hello")).toEqual(welcome.output);
     await reader.interrupt();
 
@@ -100,8 +101,9 @@ describe("as printed, in an empty folder", { timeout: SHELL_MS_MAX }, () => {
   });
 });
 
-describe("the program of the README", () => {
-  const text = pageAt("README.md").blocks.find(({ language }) => language === "ts")?.text ?? "";
+describe("the workflow of the README", () => {
+  const { blocks } = pageAt("README.md");
+  const text = blocks.find((block) => block.text.startsWith("// welcome.ts"))?.text ?? "";
 
   test.each([
     ["node", "node"],

@@ -33,7 +33,7 @@ async function expectUsedAndEmpty(store: string, count: number): Promise<void> {
 }
 
 test("README: its program runs on PostgreSQL, until its workflow sleeps", async () => {
-  const [, text = ""] = /```ts\n(.+?)```/s.exec(textOf("README.md")) ?? [];
+  const [, text = ""] = /```ts\n(\/\/ welcome\.ts.+?)```/s.exec(textOf("README.md")) ?? [];
   const store = newStoreIn(server().url);
   await using folder = await openFolder();
   await mkdir(join(folder.path, "node_modules"));
