@@ -1,4 +1,4 @@
-/** Rule 7 of docs/guides/streams.md. */
+/** docs/guides/streams.md#show-a-childs-stream */
 import { expect, onTestFinished, test } from "vitest";
 import {
   type AppOptions,

@@ -1,4 +1,4 @@
-/** Rule 3 of `docs/guides/streams.md`: refused writes that nobody handles. */
+/** Refused writes that nobody handles (docs/guides/streams.md#write-a-stream). */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";

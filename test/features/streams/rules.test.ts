@@ -1,4 +1,4 @@
-/** The rules of docs/guides/streams.md, in their order. */
+/** The rules of docs/guides/streams.md, and their edge cases. */
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import {
