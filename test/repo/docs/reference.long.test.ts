@@ -114,7 +114,7 @@ describe("site, in a browser", () => {
       ["etask:task:finished", titleOf("telemetry")],
       ["defineTask", "etask.defineTask"],
       // The guide comes before the many options of this name.
-      ["timeout", titleOf("guides/failure")],
+      ["timeout", titleOf("guides/timeouts")],
     ] as const) {
       expect(found, words).toBeDefined();
       await page.fill("#tsd-search-input", words);
