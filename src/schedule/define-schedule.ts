@@ -12,11 +12,14 @@ export interface DeclaredSchedule {
 
 /** The options of {@link defineSchedule}. */
 export type ScheduleDeclaration<In> = ScheduleOptions<In> & {
-  /** Prefix of its tasks' ids: 1 to 100 ASCII letters, digits and `_ . -`. */
+  /**
+   * The schedule's name, which is the prefix of its tasks' ids: 1 to 100 ASCII letters, digits and
+   * `_ . -`, starting with a letter or digit.
+   */
   readonly name: string;
   /**
-   * A higher version replaces the stored definition at once, and a lower one never does.
-   * Default 0, up to 1,000,000,000.
+   * A higher version replaces the stored definition at once, and a lower one never does. From 0 to
+   * 1,000,000,000. Default 0.
    */
   readonly version?: number;
 };

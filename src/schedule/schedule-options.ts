@@ -11,7 +11,9 @@ export interface DstOptions {
    * default) moves it with the clock, for example from 02:30 to 03:30; `"skip"` drops it.
    */
   readonly missing?: "shift" | "skip";
-  /** Whether a local time that occurs twice runs once (`"first"`, the default) or twice. */
+  /**
+   * Whether a local time that occurs twice runs once (`"first"`, the default) or twice (`"both"`).
+   */
   readonly repeated?: "first" | "both";
 }
 
@@ -24,11 +26,13 @@ export interface ScheduleSettings extends ScheduledTaskOptions {
   readonly every?: Duration;
   /** A cron expression of 5 fields, 6 with seconds first, or `@daily` and the like. */
   readonly cron?: string;
-  /** A single run. */
+  /** The time of a single run. Not together with `start` or `end`. */
   readonly at?: Instant;
-  /** The zone of `cron`, as in `"Europe/Berlin"`. Default `"UTC"`. */
+  /** The IANA time zone, as in `"Europe/Berlin"`. Only with `cron`. Default `"UTC"`. */
   readonly timeZone?: string;
-  /** What to do when the clock of that zone is changed. */
+  /**
+   * What to do when the clock of that zone is changed: `{ missing, repeated }`. Only with `cron`.
+   */
   readonly dst?: DstOptions;
   /**
    * Delays each run by up to this duration. The delay is derived from the run's time and the
@@ -46,9 +50,9 @@ export interface ScheduleSettings extends ScheduledTaskOptions {
    */
   readonly overlap?: Overlap;
   /**
-   * Which missed runs to start after the Beat was down: none, the last one (the default), or all
-   * that were missed within a duration, from 1 s to 10 years. A run is missed when it is more than
-   * 10 s late.
+   * Which missed runs to start after the Beat was down: `"none"`, the `"last"` one (the default),
+   * or all that were missed within a duration, from 1 s to 10 years. A run is missed when it is
+   * more than 10 s late.
    */
   readonly catchUp?: "none" | "last" | Duration;
 }

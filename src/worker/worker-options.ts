@@ -30,8 +30,8 @@ export interface WorkerOptions {
    */
   readonly release?: string;
   /**
-   * Number of tasks that run at once in this process, 1 to 10,000. Default 3. Between `min` and
-   * `max` it grows while tasks wait and the host has room, and shrinks when slots are unused or the
+   * Number of tasks that this worker runs at once, 1 to 10,000. Default 3. With `{ min, max }`, the
+   * number grows while tasks wait and the host has room, and shrinks when slots are unused or the
    * host is full.
    */
   readonly concurrency?: number | { readonly min: number; readonly max: number };
@@ -55,8 +55,8 @@ export interface WorkerOptions {
   /** Settings for the threads and processes that run isolated tasks. */
   readonly isolation?: IsolationOptions;
   /**
-   * The load below which the host runs idle tasks (`when: "idle"`), or `false` to run none.
-   * Default: see {@link IdleOptions}.
+   * The load below which the host runs idle tasks (`when: "idle"`), or `false` to run none. Default
+   * `{}`, in which each condition has its default.
    */
   readonly idle?: IdleOptions | false;
   /**

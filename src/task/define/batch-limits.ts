@@ -7,9 +7,9 @@ import type { TaskOptions } from "./task-options.ts";
 
 /** When the handler of a batched task is called. */
 export interface BatchOptions {
-  /** Most tasks per call, 1 to 1,000. */
+  /** The largest number of tasks in one call of the handler, from 1 to 1,000. */
   readonly size: number;
-  /** How long the first task waits for others at most, up to 10 minutes. Default 100 ms. */
+  /** How long the first task waits for others at most, from 0 to 10 minutes. Default 100 ms. */
   readonly wait?: Duration;
 }
 

@@ -8,11 +8,17 @@ import type { Duration } from "../../base/time/duration.ts";
 
 /** Options of `ctx.callback`. */
 export interface CallbackOptions<Value = unknown> {
-  /** Counts from the call of `ctx.callback`. At most 10 years. Default: no limit. */
+  /**
+   * Ends the wait with `undefined` after this time, which counts from the call of `ctx.callback`.
+   * At most 10 years. Default: no limit.
+   */
   readonly timeout?: Duration;
   /** Reports the wait as a finding after this time, without ending it. From 1 s to 10 years. */
   readonly warnAfter?: Duration;
-  /** A value that does not match is refused, and the wait stays open. Its output must be JSON. */
+  /**
+   * The schema of the value. A value that does not match is refused, and the wait stays open. The
+   * schema's output must be JSON.
+   */
   readonly schema?: StandardSchemaV1<unknown, Value>;
 }
 

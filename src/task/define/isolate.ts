@@ -13,11 +13,12 @@ export type IsolateKind = "inline" | "thread" | "process";
 
 /** Where a handler runs, and how much memory it may use there. */
 export interface IsolateOptions {
+  /** Where the handler runs: `"inline"` in the worker, or in a `"thread"` or `"process"`. */
   readonly kind: IsolateKind;
   /**
-   * The memory limit of this task's runner, up to 64 GiB. It covers a thread's JavaScript heap
-   * (minimum 32 MiB), or all memory of a process (minimum 192 MiB). Default: the worker's option
-   * `isolation`.
+   * The memory limit of the thread or process, up to 64 GiB. It covers a thread's JavaScript heap
+   * (at least 32 MiB), or all memory of a process (at least 192 MiB). Default: the worker's
+   * `isolation.memory`, which is 512 MiB unless you set it.
    */
   readonly memory?: ByteSize;
   /**

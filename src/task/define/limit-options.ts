@@ -49,27 +49,39 @@ export const BUDGET_LAYOUT: LayoutNeed = { feature: "the option limit.cost", lay
 /** One limit of a task: which tasks count together, and exactly one of the four numbers. */
 export interface LimitOptions<In = never> {
   /**
-   * A text, or a function that derives it from the input. Tasks with the same key count together;
-   * with `undefined` from the function, the limit does not apply. Default: all tasks count
-   * together.
+   * Tasks with the same key count together. In a definition, it is a function of the input; if that
+   * returns `undefined`, the limit does not apply. In a call, it is a string. 1 to 2,000
+   * characters. Default: all tasks count together.
    */
   readonly key?: KeyOf<In>;
-  /** The limit's name, by which several kinds of tasks share it. Default: the task's name. */
+  /**
+   * The limit's name, by which several task types share it: 1 to 100 ASCII letters, digits and
+   * `_ . -`. Default: the task's name.
+   */
   readonly across?: string;
-  /** Most tasks that run at once; one that sleeps or waits for a retry does not count. */
+  /**
+   * How many tasks may run at once, from 1 to 1,000. A task that sleeps or waits for a retry does
+   * not count.
+   */
   readonly running?: number;
-  /** Most tasks that have started and not ended; one that sleeps or waits for a retry counts. */
+  /**
+   * How many tasks may have started and not ended, from 1 to 1,000. A task that sleeps or waits for
+   * a retry counts.
+   */
   readonly unfinished?: number;
-  /** Most starts within a period, as in `"100/min"`; each attempt counts. From 100 ms to 1 day. */
+  /**
+   * How many attempts may start within a period, as in `"100/min"`. The number is from 1 to 1,000,
+   * or with `cost` up to 1,000,000,000,000. The period is from 100 ms to 1 day.
+   */
   readonly starts?: string;
   /**
    * Makes `starts` a budget, in which each start counts this much, such as its tokens: a number
-   * from 0, or a function that derives it from the input. It is rounded up.
+   * from 0 to 1,000,000,000,000, or a function that derives it from the input. It is rounded up.
    */
   readonly cost?: number | ((input: In) => number);
   /**
-   * Tasks per turn: keys take turns, and each starts this many in a row. Does not limit how many
-   * run.
+   * Keys take turns, and each starts this many tasks in a row, from 1 to 1,000. It needs a `key`,
+   * and does not limit how many tasks run.
    */
   readonly ready?: number;
 }

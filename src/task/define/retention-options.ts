@@ -5,9 +5,12 @@ import type { RetentionRecord } from "../records/records.ts";
 
 /** How long a task is kept after its end; 0 removes it as soon as its end is known. */
 export interface RetentionOptions {
-  /** After success. Default 1 h, at most 10 years. */
+  /**
+   * How long a task is kept after its success, from 0 to 10 years. Default 1 h, also if the call
+   * gave an `id`.
+   */
   readonly succeeded?: Duration;
-  /** After any other end. Default 7 d, at most 10 years. */
+  /** How long a task is kept after any other end, from 0 to 10 years. Default 7 days. */
   readonly failed?: Duration;
 }
 

@@ -23,7 +23,7 @@ export type Jitter = "none" | "half" | "full";
 
 /** The retry policy of a single enqueue or a queue. It is stored, so it holds no functions. */
 export interface StoredRetryOptions {
-  /** Attempts in all, the first one included, 1 to 1,000. Default 1: no retry. */
+  /** The number of attempts, including the first, from 1 to 1,000. Default 1: no retry. */
   readonly attempts?: number;
   /**
    * How the pause grows, up to `max`. `"immediate"`: no pause; `"constant"`: always `delay`;
@@ -31,13 +31,19 @@ export interface StoredRetryOptions {
    * then two and four times that.
    */
   readonly backoff?: Backoff;
-  /** The first pause. Default 1 s, from 0 to 1 day. */
+  /** The first pause, from 0 to 1 day. Default 1 s. */
   readonly delay?: Duration;
-  /** The longest pause. Default 1 h, or `delay` if that is longer; from 0 to 30 days. */
+  /** The longest pause, from 0 to 30 days. Default 1 h, or `delay` if that is longer. */
   readonly max?: Duration;
-  /** Default `"half"` for exponential pauses, `"none"` for others. */
+  /**
+   * How much each pause is shortened at random: not at all (`"none"`), by up to half (`"half"`), or
+   * by up to all of it (`"full"`). Default `"half"` for exponential pauses, `"none"` for others.
+   */
   readonly jitter?: Jitter;
-  /** Names or codes of errors that are not retried, at most 32. Default: the definition's. */
+  /**
+   * Names or codes of errors that are not retried, at most 32. A call or step that leaves it out
+   * keeps those of the definition.
+   */
   readonly noRetry?: readonly string[];
 }
 
@@ -47,13 +53,16 @@ export type ErrorClass = abstract new (...args: never[]) => Error;
 /** The retry policy of a task's definition. */
 export interface RetryOptions extends Omit<StoredRetryOptions, "backoff" | "noRetry"> {
   /**
-   * Also a function of the number of the failed attempt, from 1, and its error, that returns the
-   * next pause: 0 to 30 days.
+   * May also be a function, which gets the number of the failed attempt, from 1, and its error. It
+   * returns the next pause, from 0 to 30 days.
    */
   readonly backoff?: Backoff | ((attempt: number, error: unknown) => Duration);
-  /** Classes, names or codes of errors that are not retried. At most 32. */
+  /** May list classes of errors, as well as up to 32 names or codes, that are not retried. */
   readonly noRetry?: readonly (string | ErrorClass)[];
-  /** Returns whether to retry after this error. Called before the other options are considered. */
+  /**
+   * A function that gets the error, and returns `true` to retry or `false` to fail. It is called
+   * before the other options are considered, and must not be `async`.
+   */
   readonly retryIf?: (error: unknown) => boolean;
 }
 

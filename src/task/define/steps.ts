@@ -24,7 +24,10 @@ export interface UndoOptions<Out = unknown> {
    * or if the step's branch loses a race. It runs like the function of a step.
    */
   undo?(result: Out, step: UndoContext): unknown;
-  /** With `true`, a step without a result is undone too; see {@link UndoIfUnsureOptions}. */
+  /**
+   * With `true`, `undo` is also called if the step has failed or was interrupted. It then gets
+   * `undefined` as the result. Default false.
+   */
   readonly undoIfUnsure?: false;
   /** The retry policy of `undo`. Default: the `retry` option of this call, else the workflow's. */
   readonly undoRetry?: StoredRetryOptions;
@@ -48,16 +51,16 @@ export interface UndoContext extends StepContext {
 
 /** Options of a function that runs as a step. */
 export interface StepOptions<Out = unknown> extends UndoOptions<Out> {
-  /** Replaces the task's own policy. */
+  /** The retry policy of this step. It holds no functions. Default: the workflow's `retry`. */
   readonly retry?: StoredRetryOptions;
-  /** The time limits of each try. Replaces the task's own `timeout`. */
+  /** The time limit of each try, from 10 ms to 24 days. Default: the workflow's `timeout`. */
   readonly timeout?: Duration | TimeoutOptions;
   /**
    * The estimated cost of each try, which is charged to the task's budgets. No try starts while one
    * of them is overdrawn or paused. Does nothing without a budget, or for NaN.
    */
   readonly cost?: number;
-  /** Allows a result of 1 MiB, even if the app's `payloadBytesMax` is less. */
+  /** Allows a result of 1 MiB, even if the app's `payloadBytesMax` is less. Default false. */
   readonly largeResult?: boolean;
   /**
    * For renaming a step: up to 10 other names under which a release of your code has recorded it. A
@@ -101,9 +104,15 @@ export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
    * tasks and its undo.
    */
   readonly formerly?: readonly string[];
-  /** `true`: the readers of a stream of this workflow also get the child's stream of that name. */
+  /**
+   * With `true`, the readers of a stream of this workflow also get the child's stream of that name.
+   * Default false.
+   */
   readonly streams?: boolean;
-  /** Allows the child an input and a result of 1 MiB, even if `payloadBytesMax` is less. */
+  /**
+   * Allows the child an input and a result of 1 MiB, even if `payloadBytesMax` is less. Default
+   * false.
+   */
   readonly largeResult?: boolean;
 }
 
@@ -114,7 +123,7 @@ export interface MapOptions extends Omit<RunOptions, "streams" | "largeResult"> 
    * had a task of its own; for short work this costs far less. Default 1.
    */
   readonly chunk?: number;
-  /** Most tasks that wait or run at the same time, 1 to 10,000. Default 10,000. */
+  /** How many tasks may wait or run at the same time, 1 to 10,000. Default 10,000. */
   readonly open?: number;
   /**
    * `"stop"`, the default: after a failure no more tasks start, and the step fails when the running
@@ -137,7 +146,10 @@ export interface StepResults<Out> extends AsyncIterable<Out> {
 
 /** Options of a wait for a signal. */
 export interface SignalOptions {
-  /** Ends the wait if no signal has come by then. At most 10 years. Default: no limit. */
+  /**
+   * Ends the wait with `undefined` if no signal has come within this time. At most 10 years; a
+   * negative duration is over at once. Default: no limit.
+   */
   readonly timeout?: Duration;
   /** Reports the wait as a finding after this time, without ending it. From 1 s to 10 years. */
   readonly warnAfter?: Duration;

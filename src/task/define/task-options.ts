@@ -12,8 +12,8 @@ import type { TimeoutOptions } from "./timeout.ts";
 /** Options that can depend on the input of a task. */
 export interface KeyedOptions<In = never> extends ClaimOptions<In> {
   /**
-   * Limits how many such tasks run at once or start within a period; see the guide on limits. Up to
-   * 3 limits, which all apply.
+   * Limits how many such tasks run at once or start within a period. One limit, or a list of up to
+   * 3, which all apply. Default: no limit.
    */
   readonly limit?: LimitsOption<In>;
   /**
@@ -27,18 +27,29 @@ export interface KeyedOptions<In = never> extends ClaimOptions<In> {
 export interface TaskOptions extends KeyedOptions {
   /** The queue's name: 1 to 64 ASCII letters, digits and `_ . -`. Default `"default"`. */
   readonly queue?: string;
-  /** 0 to 9; 9 runs first. Default 5. */
+  /** Which tasks of a queue start first, from 0 to 9; 9 runs first. Default 5. */
   readonly priority?: number;
-  /** Prefix of the generated id, such as `"node-7/"`; tasks can be listed and watched by it. */
+  /**
+   * Prefix of the generated id, such as `"node-7/"`; tasks can be listed and watched by it. Up to
+   * 150 of the characters that an `id` may have.
+   */
   readonly idPrefix?: string;
-  /** `{ attempts, backoff, delay, max, jitter, noRetry, retryIf }`. Default: one attempt. */
+  /**
+   * How often a failed task is tried again, and after which pauses, as in `{ attempts: 5 }`.
+   * Default: the queue's policy, or else one attempt.
+   */
   readonly retry?: RetryOptions;
   /**
-   * How long a task is kept after its end: one duration, or one for success and one for other ends.
-   * Default: 1 hour after a success, or 4 days if the call gave an `id`; otherwise 7 days.
+   * How long a task is kept after its end, from 0 to 10 years: one duration, or
+   * `{ succeeded, failed }`. Default: the queue's setting, or else 1 hour after a success and 7
+   * days after any other end. A success is then kept for 4 days if the call gave an `id`, unless
+   * the queue has `keep`.
    */
   readonly retention?: Duration | RetentionOptions;
-  /** How long one attempt may take. Default: no limit. */
+  /**
+   * How long one attempt may take, from 10 ms to 24 days: one duration, which is the soft limit, or
+   * `{ soft, hard }`. Default: the queue's setting, or else no limit.
+   */
   readonly timeout?: Duration | TimeoutOptions;
   /**
    * Time limit for the whole task, counted from when it first becomes ready. It includes time in
@@ -52,11 +63,12 @@ export interface TaskOptions extends KeyedOptions {
   readonly warnAfter?: Duration;
   /**
    * The task expires if it has not started this long after it was enqueued. From 1 s to 10 years.
+   * Default: it never expires.
    */
   readonly expiresIn?: Duration;
   /**
-   * `"idle"`: runs only on a host with spare capacity, and after all regular tasks. Default
-   * `"always"`.
+   * With `"idle"`, the task runs only on a host with spare capacity, and after all regular tasks.
+   * Default `"always"`.
    */
   readonly when?: "always" | "idle";
   /**
@@ -77,35 +89,39 @@ export interface TaskOptions extends KeyedOptions {
    */
   readonly whileDrained?: boolean;
   /**
-   * Where the handler runs: in the worker (`"inline"`, the default), in a thread or in a process of
-   * its own, which etask can kill. Only for definitions.
+   * Where the handler runs: in the worker (`"inline"`, the default), or in a `"thread"` or
+   * `"process"` of its own, which etask can kill.
    */
   readonly isolate?: IsolateKind | IsolateOptions;
-  /** Runs as a task of its own when the task has failed or expired. Only for definitions. */
+  /** Runs as a task of its own when the task has failed or expired. */
   onFailed?(failed: never, context: never): unknown;
 }
 
 /** Options of a single enqueue. */
 export interface DelayOptions extends Omit<TaskOptions, "isolate" | "onFailed"> {
   /**
-   * The task's full id. If a task with this id exists, its handle is returned with `created:
-   * false`, and nothing is enqueued.
+   * The task's full id: 1 to 200 ASCII letters, digits and `. _ : @ / -`. It starts with a letter
+   * or digit, and does not end with `/`. If a task with this id exists, its handle is returned with
+   * `created: false`, and nothing is enqueued. Default: a generated id.
    */
   readonly id?: string;
   /** Replaces the definition's policy. It is stored, so it holds no functions. */
   readonly retry?: StoredRetryOptions;
-  /** Starts after this delay. At most 10 years. */
+  /** The task starts after this delay, from 0 to 10 years. Not together with `at`. */
   readonly in?: Duration;
-  /** Starts at this time; a time in the past means now. At most 10 years from now. */
+  /** The task starts at this time; a time in the past means now. At most 10 years from now. */
   readonly at?: Instant;
-  /** The task expires if it has not started by then. For `delay`, it must be after `at` and now. */
+  /**
+   * The task expires if it has not started by then. For `delay`, it must be after `at` and now. Not
+   * together with `expiresIn`.
+   */
   readonly expiresAt?: Instant;
   readonly unique?: string | (UniqueOptions & { readonly key: string }) | false;
   readonly throttle?: ThrottleOptions & { readonly key: string };
   readonly debounce?: DebounceOptions & { readonly key: string };
   /** Replaces the definition's limits; `false` means none. */
   readonly limit?: FixedLimit | readonly FixedLimit[] | false;
-  /** Tags in addition to those of the definition; at most 8 in all. */
+  /** Adds tags to those of the definition; at most 8 in all. */
   readonly tags?: readonly string[];
   /** Up to 32 strings, 4 KiB in total, that the handler reads from `ctx.headers`. */
   readonly headers?: Readonly<Record<string, string>>;

@@ -9,11 +9,14 @@ import type { TimeoutRecord } from "../records/records.ts";
 
 /** Time limits of one attempt, from 10 ms to 24 days each. */
 export interface TimeoutOptions {
-  /** After this time `ctx.signal` aborts with the reason `"timeout"`. */
+  /**
+   * After this time, `ctx.signal` aborts with the reason `"timeout"`. From 10 ms to 24 days.
+   * Default: no soft limit.
+   */
   readonly soft?: Duration;
   /**
-   * After this time the attempt has failed, whatever the handler does. Default: 10 s after `soft`.
-   * Not less than `soft`.
+   * After this time, the attempt has failed, whatever the handler does. From 10 ms to 24 days, and
+   * not less than `soft`. Default: 10 s after `soft`.
    */
   readonly hard?: Duration;
 }

@@ -9,7 +9,10 @@ export interface IsolationOptions {
   readonly memory?: ByteSize;
   /** Number of attempts after which a runner is replaced, 1 to 1,000,000. Default 1,000. */
   readonly attemptsMax?: number;
-  /** Memory use after an attempt above which a runner is replaced. Default: 3/4 of its limit. */
+  /**
+   * Memory use after an attempt above which a runner is replaced, up to 64 GiB. Default: 3/4 of its
+   * limit.
+   */
   readonly recycleMemory?: ByteSize;
   /** Time without work after which a runner is ended, 0 to 1 day. Default 1 minute. */
   readonly idle?: Duration;
