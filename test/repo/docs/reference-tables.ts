@@ -7,6 +7,7 @@ import {
   DELAY_OPTIONS,
   OPTION_TABLE,
   optionEffectIn,
+  optionsFor,
   optionsWhere,
   TASK_OPTIONS,
 } from "../../../src/task/define/enqueue-options.ts";
@@ -77,28 +78,107 @@ function methodsText(noun: string, app: App): string[] {
   return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
 }
 
-/** A list of the fields of these interfaces, each with the beginning of its comment. */
-export function optionsText(interfaces: string): string {
-  const wanted = interfaces.split(" ");
-  const found = filesIn("src", /(-options|\/claim)\.ts$/)
-    .map((path) => ts.createSourceFile(path, textOf(path), ts.ScriptTarget.Latest, true))
-    .flatMap(({ statements }) => statements.filter(ts.isInterfaceDeclaration))
-    .filter(({ name }) => wanted.includes(name.text))
-    .sort((a, b) => wanted.indexOf(a.name.text) - wanted.indexOf(b.name.text));
-  const seen = new Set<string>();
-  const lines = found.flatMap(({ members }) =>
-    members.flatMap((member) => {
-      if (!member.name || !ts.isIdentifier(member.name) || seen.has(member.name.text)) return [];
-      seen.add(member.name.text);
-      const [comment] = ts.getJSDocCommentsAndTags(member).filter(ts.isJSDoc);
-      const text = ts.getTextOfJSDocComment(comment?.comment) ?? "";
-      const [first = "", ...more] = sentencesOf(text.replaceAll(/\{@link (.+?) ?\}/g, "`$1`"));
-      if (first === "") throw new Error(`The option ${member.name.text} has no comment.`);
-      const location = wanted.includes("TaskOptions") ? locationOf(member.name.text) : "";
-      const said = [first, ...more.filter((each) => each.startsWith("Default"))];
-      return [`- \`${member.name.text}\`${location}: ${said.join(" ")}`];
-    }),
+/** The text for a mark of docs/options.md: `ways`, `taken by CALL`, or the names of types. */
+export function optionsPartText(mark: string): string {
+  if (mark === "ways") return waysText();
+  const call = /^taken by (\w+)$/.exec(mark)?.[1];
+  return call ? takenText(call as OptionCall) : fieldsText(mark.split(" "));
+}
+
+/** Where the comment of a type applies, if the type declares a field of another one again. */
+const PLACES: Readonly<Record<string, string>> = {
+  DelayOptions: "In a call",
+  RetryOptions: "In a definition",
+};
+
+/** A field of a type of options. */
+interface Field {
+  readonly name: string;
+  readonly type: string;
+  readonly isRequired: boolean;
+  readonly comment: string;
+}
+
+/**
+ * A list of the fields of these types, each with its whole comment. If a later type has a field
+ * again, its comment goes below the first.
+ */
+function fieldsText(types: readonly string[]): string {
+  const byName = Map.groupBy(types.flatMap(fieldsOf), ({ name }) => name);
+  const items = [...byName.values()].flatMap((fields) => {
+    const [field, ...again] = fields as [Field, ...Field[]];
+    if (field.comment === "") throw new Error(`${field.type}.${field.name} has no comment.`);
+    const note = noteOf(field, types);
+    return [
+      wrapped(`\`${field.name}\`${note && ` (${note})`}: ${field.comment}`, "- "),
+      ...again
+        .filter(({ comment }) => comment !== "")
+        .map(({ type, comment }) => wrapped(`${PLACES[type] ?? type}: ${comment}`, "  - ")),
+    ];
+  });
+  return items.join("\n");
+}
+
+/** Says where an option is allowed, or that it is required. */
+function noteOf({ name, type, isRequired }: Field, types: readonly string[]): string {
+  if (isRequired) return "required";
+  if (type === "RetryOptions") return "definition only";
+  if (!types.includes("TaskOptions")) return "";
+  if (!TASK_OPTIONS.includes(name)) return "`delay` only";
+  return DELAY_OPTIONS.includes(name) ? "" : "definition only";
+}
+
+/** The public fields that a type declares itself, without those that it inherits. */
+function fieldsOf(type: string): Field[] {
+  return membersOf(declarationOf(type)).flatMap((member) => {
+    if (!member.name || !ts.isIdentifier(member.name)) return [];
+    const [doc] = ts.getJSDocCommentsAndTags(member).filter(ts.isJSDoc);
+    const text = ts.getTextOfJSDocComment(doc?.comment) ?? "";
+    const comment = text.replaceAll(/\{@link (.+?) ?\}/g, "`$1`");
+    return [{ name: member.name.text, type, isRequired: !member.questionToken, comment }];
+  });
+}
+
+function declarationOf(type: string): ts.Node {
+  const declares = new RegExp(`^export (interface|type) ${type}\\b`, "m");
+  // `etask/bullmq` has BullMQ's types, some with the same names.
+  const paths = filesIn("src", /\.ts$/).filter(
+    (path) => !path.startsWith("src/bullmq/") && declares.test(textOf(path)),
   );
+  const [found, second] = paths
+    .map((path) => ts.createSourceFile(path, textOf(path), ts.ScriptTarget.Latest, true))
+    .flatMap(({ statements }) => [...statements])
+    .filter((each) => ts.isInterfaceDeclaration(each) || ts.isTypeAliasDeclaration(each))
+    .filter(({ name }) => name.text === type);
+  if (!found || second) throw new Error(`Exactly one file must export ${type}; got [${paths}].`);
+  return found;
+}
+
+function membersOf(node: ts.Node): readonly ts.TypeElement[] {
+  if (ts.isInterfaceDeclaration(node) || ts.isTypeLiteralNode(node)) return node.members;
+  if (ts.isTypeAliasDeclaration(node)) return membersOf(node.type);
+  return ts.isIntersectionTypeNode(node) ? node.types.flatMap(membersOf) : [];
+}
+
+/** The task options that a call takes, beside its own. */
+function takenText(call: OptionCall): string {
+  const names = optionsFor(call).map((name) => `\`${name}\``);
+  return wrapped(`It also takes these [task options](#task-options): ${names.join(", ")}.`, "");
+}
+
+const COLUMNS = 120;
+/** A code span stays on one line. So does `from 1.`, since `1.` would begin a list. */
+const WORD = /(?:`[^`]*`|\S)+(?: 1\.(?!\S))?/g;
+
+/** A text in lines of the page's width, which are indented to stay under `bullet`. */
+function wrapped(text: string, bullet: string): string {
+  const lines: string[] = [];
+  for (const word of text.replaceAll(/\s+/g, " ").match(WORD) ?? []) {
+    const longer = `${lines.at(-1)} ${word}`;
+    if (lines.length === 0) lines.push(bullet + word);
+    else if (longer.length <= COLUMNS) lines[lines.length - 1] = longer;
+    else lines.push(" ".repeat(bullet.length) + word);
+  }
   return lines.join("\n");
 }
 
@@ -122,7 +202,7 @@ const CALLS: Readonly<Record<Exclude<OptionCall, "delay" | "change">, string>> =
 };
 
 /** The cells of the table of options. Options whose cells are the same share a line. */
-export function waysText(): string {
+function waysText(): string {
   const ways = Object.keys(WAYS) as (keyof typeof WAYS)[];
   const notes = Object.keys(EFFECT_REASONS);
   const listed = (options: readonly string[]) => options.map((each) => `\`${each}\``).join(", ");
@@ -158,11 +238,6 @@ export function waysText(): string {
     "",
     `A canvas passes ${shared} on to its parts. Any step inherits \`priority\`.`,
   ].join("\n");
-}
-
-function locationOf(option: string): string {
-  if (!TASK_OPTIONS.includes(option)) return " (`delay` only)";
-  return DELAY_OPTIONS.includes(option) ? "" : " (definition only)";
 }
 
 function sentencesOf(text: string): string[] {
