@@ -18,7 +18,7 @@ const INDEX = "llms.txt";
 const PROJECT_PAGES = ["CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "proto/README.md"];
 /** Its pages are about the source, and are not on the site. */
 const CONTRIBUTING = "contributing/";
-const LANGUAGES = ["console", "html", "http", "ini", "json", "nginx", "sh", "yaml"];
+const LANGUAGES = ["console", "diff", "html", "http", "ini", "json", "nginx", "sh", "yaml"];
 
 async function build(site) {
   await ensureInstalled();

@@ -84,7 +84,8 @@ test("previous release: its commands and inline code break only as listed", SESS
 
 test("previous release: each break has its upgrade step", () => {
   const [, section = ""] = textOf("CHANGELOG.md").split(`### Upgrading from ${PREVIOUS_RELEASE}`);
-  const [steps = ""] = section.split(/^#/m);
+  // The steps have headings of their own, one level deeper.
+  const [steps = ""] = section.split(/^#{2,3} /m);
   const ofExamples = Object.values(BROKEN_EXAMPLES).map(({ step }) => step);
   expect([...Object.values(BREAKS), ...ofExamples].filter((step) => !steps.includes(step))).toEqual(
     [],
