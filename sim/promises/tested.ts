@@ -57,8 +57,8 @@ export const TESTED: readonly Tested[] = [
     "tasks and permits return, as a crash",
   ],
   [
-    "reliability.md",
-    "If somebody deletes a worker's key",
+    "edge-cases/operating.md",
+    "Somebody deletes a worker's key",
     "test/stores/postgres/deleted-keys.long.test.ts",
     "a busy worker aborts its handler",
   ],
@@ -93,7 +93,7 @@ export const TESTED: readonly Tested[] = [
     "its commands correct a schedule and a pause",
   ],
   [
-    "reliability.md",
+    "edge-cases/operating.md",
     "etask notices a lost watch event",
     "src/coordination/checks/checked-store.test.ts",
     "notices a lost event within its period",

@@ -9,7 +9,7 @@ import { startEtcd } from "../../support/etcd-server.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { openFolder } from "../../support/program.ts";
 
-/** What stays according to "What etask does to your process" in docs/operating/deployment.md. */
+/** What stays according to "What etask does to your process" in docs/edge-cases/operating.md. */
 const DOCUMENTED = /^globalThis\.(Symbol\(etask\.|__lmdb_)|^process\.on\(exit\)$/;
 
 const { exports: EXPORTS } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
