@@ -43,7 +43,7 @@ export function slowdowns(types: TimesByType, now: number): Finding[] {
     if (usualMs === undefined || ms < Math.max(SLOW_MS, SLOWDOWN_MIN * usualMs)) return [];
     const slow = periods.slice(from);
     // A replay waits a while before it pauses, which says nothing about the speed of the work.
-    if (slow.every(({ ran, snoozed }) => snoozed === timesCounted(ran))) return [];
+    if (slow.every(({ ran, suspended }) => suspended === timesCounted(ran))) return [];
     if (!isUnusual(sumOf(slow), sumOf(before))) return [];
     const usual = usualMs < 1_000 ? `${Math.ceil(usualMs)}ms` : ageText(usualMs);
     const headline = `${name} tasks have become slower: they take ${ageText(ms)} instead of ${usual}`;

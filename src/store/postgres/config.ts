@@ -65,7 +65,10 @@ export interface PostgresConfig
   readonly schema?: string | undefined;
   /** `HOST:PORT` of the server itself, for notifications if the other address is a pooler. */
   readonly listen?: string | undefined;
-  /** The most connections that the store holds: 4 to 100, default 8. Each worker adds up to 2. */
+  /**
+   * The most connections that the store holds: 4 to 100, default 8. A process that runs workers
+   * holds up to 2 more.
+   */
   readonly connectionsMax?: number | undefined;
 }
 
