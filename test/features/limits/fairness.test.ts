@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { defineTask } from "../../../src/index.ts";
+import { testApp } from "../../../src/testing/index.ts";
 import { createWorld } from "../../support/world.ts";
 import { byTenant, countingTask } from "./support.ts";
 
@@ -34,6 +36,21 @@ test("limits: a larger number is a larger weight, also for single keys", async (
   await world.until(() => order.length === 100);
   const shares = tenants.map((tenant) => order.filter((each) => each === tenant).length);
   expect(shares).toEqual([60, 20, 20]);
+});
+
+test("limits: keys take turns in the millisecond in which their tasks were enqueued", async () => {
+  const order: string[] = [];
+  const task = defineTask({
+    name: "order",
+    limit: { key: (name: string) => name.charAt(0), ready: 1 },
+    run: (name: string) => void order.push(name),
+  });
+  await using t = await testApp({ tasks: [task], worker: { concurrency: 1 }, logger: false });
+  await t.app.queues.pause("default");
+  await task.delayMany(["a1", "a2", "a3", "a4", "b1", "b2"]);
+  await t.app.queues.resume("default");
+  await t.skip();
+  expect(order).toEqual(["a1", "b1", "a2", "b2", "a3", "a4"]);
 });
 
 const perTenant = { key: byTenant, running: 3 };
