@@ -99,7 +99,7 @@ export const TESTED: readonly Tested[] = [
     "notices a lost event within its period",
   ],
   [
-    "guides/failure.md",
+    "edge-cases/tasks.md",
     "with `atMostOnce` keep running instead",
     "test/features/fleets/outage.long.test.ts",
     "only their permits are freed",

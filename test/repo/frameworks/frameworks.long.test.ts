@@ -85,7 +85,7 @@ test(
     await using shop = await generate(frameworks, nextApp("npm"));
     const web = new WebApp(shop.folder);
     await web.setUp();
-    await web.tryStarter(await web.init("Next", "tasks.ts"), "tasks.ts");
+    await web.tryStarter(await web.init("Next.js", "tasks.ts"), "tasks.ts");
     await web.develop(async (terminals) => {
       const enqueue = ["etask", "enqueue", "photo.shrink", "--input", '{"file":"a"}', "--wait"];
       const result = () => terminals.run(enqueue);
@@ -151,7 +151,7 @@ test(
     await using shop = await generate(frameworks, nextApp("pnpm"), "pnpm", files);
     await configureStandalone(shop.folder);
     const web = new WebApp(shop.folder);
-    expect(await web.init("Next", "tasks.ts")).toContain("pnpm run worker");
+    expect(await web.init("Next.js", "tasks.ts")).toContain("pnpm run worker");
     await web.copyTasks("tasks.ts");
     await new Terminals(shop.folder, { NEXT_TELEMETRY_DISABLED: "1" }).run(["next", "build"]);
     const traced = await new Terminals(shop.folder).run(["node", "-e", WEBPACK_TRACE]);
