@@ -51,6 +51,18 @@ export interface StoreInbox {
   readonly requests?: StoreRequests | undefined;
 }
 
+/** An inbox for a wrapper of a store: it has the `own` methods, and passes on all the rest. */
+export function inboxOver(below: StoreInbox, own: Partial<StoreInbox>): StoreInbox {
+  return {
+    requests: below.requests,
+    read: (tx, keys) => below.read(tx, keys),
+    put: (tx, deposits) => below.put(tx, deposits),
+    pending: (key, tx) => below.pending(key, tx),
+    takeIn: async () => below.takeIn?.(),
+    ...own,
+  };
+}
+
 /**
  * To leave requests, `put` deposits whose keys are all `request/{subject}`. The subject is the id
  * of the task to enqueue, or empty for a signal or cancel. The value is JSON, whose first `id`

@@ -9,7 +9,7 @@
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { mayHaveEnvelope } from "../../base/values/envelope.ts";
 import { encodeJson } from "../../base/values/json.ts";
-import type { NewValue, StoreInbox } from "../../store/inbox.ts";
+import { inboxOver, type NewValue, type StoreInbox } from "../../store/inbox.ts";
 import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import { type KeyRange, unlessTooLarge } from "../../store/range.ts";
@@ -56,12 +56,9 @@ class DecodingStore extends PassingStore {
   override get inbox(): StoreInbox | undefined {
     const { inbox } = this.below;
     if (!inbox) return undefined;
-    return {
-      requests: inbox.requests,
+    return inboxOver(inbox, {
       read: async (tx, keys) => this.#decodeAll(await inbox.read(tx, keys)),
-      put: (tx, deposits) => inbox.put(tx, deposits),
-      pending: (key, tx) => inbox.pending(key, tx),
-    };
+    });
   }
 
   override get(key: string): Promise<Entry | undefined> {

@@ -17,7 +17,7 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { NEXT_STAGE } from "../../base/async/next-stage.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import type { Deposit, NewValue, StoreInbox } from "../../store/inbox.ts";
+import { type Deposit, inboxOver, type NewValue, type StoreInbox } from "../../store/inbox.ts";
 import type { Part, Write } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import { keyRange } from "../../store/range.ts";
@@ -77,9 +77,7 @@ class EncodingStore extends PassingStore {
   override get inbox(): StoreInbox | undefined {
     const { inbox } = this.below;
     if (!inbox) return undefined;
-    return {
-      requests: inbox.requests,
-      read: (tx, keys) => inbox.read(tx, keys),
+    return inboxOver(inbox, {
       put: async (tx, deposits) =>
         inbox.put(tx, await mapConcurrent(deposits, (each) => this.#encodeDeposit(each))),
       pending: (key, tx) => {
@@ -87,7 +85,7 @@ class EncodingStore extends PassingStore {
         const value = found && this.#plainSpecOf.get(found.value);
         return value ? { value, isOpen: () => found.isOpen(), ended: found.ended } : found;
       },
-    };
+    });
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {

@@ -11,7 +11,7 @@
  *   otherwise full, it writes them in a second commit.
  */
 import type { Epoch } from "../../store/epochs.ts";
-import type { Deposit, StoreInbox } from "../../store/inbox.ts";
+import { type Deposit, inboxOver, type StoreInbox } from "../../store/inbox.ts";
 import {
   COMMIT_PARTS_MAX,
   PART_OPS_MAX,
@@ -50,12 +50,9 @@ class IndexingStore extends PassingStore {
   override get inbox(): StoreInbox | undefined {
     const { inbox } = this.below;
     if (!inbox) return undefined;
-    return {
-      requests: inbox.requests,
-      read: (tx, keys) => inbox.read(tx, keys),
-      pending: (key, tx) => inbox.pending(key, tx),
+    return inboxOver(inbox, {
       put: (tx, deposits) => inbox.put(tx, deposits.map(withLanes)),
-    };
+    });
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {

@@ -1,15 +1,21 @@
 import { expect, test } from "vitest";
+import { encrypt } from "../../../src/codec/index.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { connect } from "./support.ts";
 
 const server = postgresForFile();
 
-test.each(["{ tx }", "SQL"])("until empty: runs what %s has committed just before", async (how) => {
+test.each([
+  ["{ tx }", "plain"],
+  ["SQL", "plain"],
+  ["SQL", "encrypted"],
+])("until empty: runs what %s has committed just before (%s)", async (how, data) => {
+  const codec = data === "encrypted" && { codec: encrypt({ keys: [Buffer.alloc(32, 1)] }) };
   const ran: unknown[] = [];
   const mail = defineTask({ name: "mail", run: (to: string) => void ran.push(to) });
   const store = newStoreIn(server().url);
-  await using app = await createApp({ store, tasks: [mail], logger: false });
+  await using app = await createApp({ store, tasks: [mail], logger: false, ...codec });
   const tx = await connect(store);
   try {
     const worker = app.createWorker();
