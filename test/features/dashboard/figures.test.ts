@@ -8,6 +8,7 @@ import { WorkCounter } from "../../../src/task/read/work-summary.ts";
 import { Statistics } from "../../../src/task/records/statistics.ts";
 import { createVirtualClock } from "../../../src/testing/virtual-clock.ts";
 import { tabCounts } from "../../../web/tab-counts.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { serveDashboard } from "./support.ts";
 
 function statisticsOf(times: readonly number[]) {
@@ -55,9 +56,11 @@ test("figures: a range is rounded outwards", () => {
   expect(rangeInOneUnit(300_000, 1_369_000)).toEqual([5, 23, "m"]);
 });
 
-test("figures: the counts of the lists are bounded, and include queues that are not listed", async () => {
+test("figures: without the index, counts are bounded, and include unlisted queues", async () => {
   const send = defineTask({ name: "send", run: () => {} });
-  await using served = await serveDashboard([send]);
+  const store = createMemoryStorage().open();
+  await useThirdLayout(store);
+  await using served = await serveDashboard([send], {}, { store });
   const client = createClient({ url: served.url });
   await send.delayMany(new Array(400).fill(undefined), { in: "2h" });
   await send.delay(undefined, { in: "121m", queue: "rare" });
@@ -72,9 +75,6 @@ test("figures: the counts of the lists are bounded, and include queues that are 
     failed: "0",
   });
   await send.delayMany(new Array(400).fill(undefined), { in: "123m" });
-  const { id, revision } = (await client.get("tasks", { tab: "waiting" })).rows[0] ?? {};
-  // An action empties the server's cache.
-  await client.act({ action: "cancel", tasks: [{ id: id ?? "", revision: revision ?? 0 }] });
   const many = await client.get("queues", {});
   expect(tabCounts(many.rows, many.total).scheduled).toMatch(/^1,0\d\d\+$/);
 });

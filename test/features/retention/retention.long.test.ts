@@ -146,7 +146,7 @@ test.each([1, 30, DELETIONS_MAX])(
 );
 
 test.each([
-  ["before the workflow itself", 30, 1],
+  ["before the workflow itself", 25, 1],
   ["among its steps", DELETIONS_MAX, 2],
 ])("retention: who dies %s leaves something that the next one finishes", async (_, count, at) => {
   await using world = createWorld();

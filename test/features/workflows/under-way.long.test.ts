@@ -135,7 +135,8 @@ test("under way: its steps are kept as long as it is, and go with it", async () 
   await s.world.clock.advance(600_000);
   expect(await statesOf(s.app)).toEqual({});
   const { entries } = await s.world.store.range({ start: "", end: "~" });
-  const left = entries.map(({ key }) => key).filter((key) => key.includes("/o"));
+  // The directory of lanes names the type `order`, and stays like its definition.
+  const left = entries.map(({ key }) => key).filter((key) => /^(?!lane\/).*\/o/.test(key));
   expect(left).toEqual(["definition/order"]);
 });
 
