@@ -277,9 +277,8 @@ test("a view of the past stays when its history is lost", async () => {
   await page.getByText("card-4111").waitFor();
   await app.tasks.remove("a");
   storage.compact(await currentRevision(app.store));
-  // An action empties the server's cache, and a restart stands for the routine end of a stream.
+  // A request replaces the cached answer, and a restart stands for the routine end of a stream.
   const client = createClient({ url: served.url });
-  await client.act({ action: "enqueue", name: "pay", queue: "default" });
   await expect(client.get("task", { id: "a", at })).rejects.toMatchObject({ status: 410 });
   const start = await served.stop();
   await page.getByText("No response").waitFor();
