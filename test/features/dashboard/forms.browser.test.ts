@@ -113,10 +113,12 @@ const stories = {
     await page.getByLabel("Input (JSON)").fill('"short"');
     await page.getByLabel("Select a", { exact: true }).check();
     await page.locator('[data-id="a"] a').first().press("r");
-    await page.getByText("Nothing was started: the form of a is open.").waitFor();
+    const refusal = page.getByText("Nothing was started: the form of a is open.");
+    await refusal.waitFor();
+    await refusal.waitFor({ state: "detached" });
     await page.getByLabel("Select b", { exact: true }).check();
     await page.getByRole("toolbar").getByRole("button", { name: "Retry", exact: true }).click();
-    await page.getByRole("dialog").getByRole("button", { name: "Retry" }).click();
+    await refusal.waitFor();
     await press(page, "Retry");
     await page.getByText("a retried.").waitFor();
     expect(await served.app.tasks.get("a")).toMatchObject({ state: "pending", input: "short" });
