@@ -164,7 +164,10 @@ describe("the first hour", () => {
 
       const tasks = await programInManual("tasks.ts");
       const listed = tasks.replace("sendMail]", "sendMail, thread, child]");
-      await writeFile(project.path("tasks.ts"), listed.replace("// A promise", `${ISOLATED}\n$&`));
+      await writeFile(
+        project.path("tasks.ts"),
+        listed.replace(/^export const app/m, `${ISOLATED}\n$&`),
+      );
       await nextStart();
       expect(await etask("enqueue thread --wait")).toContain("in a thread");
       expect(await etask("enqueue child --wait")).toContain("in a child");
