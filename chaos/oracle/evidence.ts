@@ -118,15 +118,20 @@ function readActs(evidence: Gathering, process: string, lines: readonly Line[]):
   const sessions = new Map<number, WatchSession>();
   /** What each client was doing when its process was killed, which may have taken effect. */
   const asked = new Map<string, StoreOp>();
+  const retries = new Map<number, { id: string; from: number; until?: number }>();
   for (const line of lines) {
     switch (line.kind) {
       case "act":
         pending.set(line.seq, line);
         evidence.acts += 1;
         noteWish(ledger, line.act);
+        if (line.act.kind === "retry") {
+          retries.set(line.seq, { id: line.act.id, from: evidence.timeOf(line.at) });
+        }
         break;
       case "done":
         pending.delete(line.seq);
+        Object.assign(retries.get(line.seq) ?? {}, { until: evidence.timeOf(line.at) });
         for (const order of line.doings.orders) addOrder(evidence, order);
         ledger.waits.push(...line.doings.waits);
         for (const sighting of line.doings.sightings) {
@@ -155,6 +160,7 @@ function readActs(evidence: Gathering, process: string, lines: readonly Line[]):
         break;
     }
   }
+  for (const retry of retries.values()) ledger.retries.add(retry);
   ops.push(...asked.values());
   evidence.sessions.push(...sessions.values());
   evidence.actsCut += pending.size;

@@ -42,7 +42,7 @@ export class TimeCheck {
       // that agent.
       if (this.#ledger.moved.has(id) || waited.asleep || waited.calls) continue;
       if (beginsUndo(before, next)) continue;
-      if ([...this.#ledger.retries].some((retry) => id.startsWith(`${retry.id}/`))) continue;
+      if (this.#wasRetried(id, next.at - EPOCH_MS, skewMs)) continue;
       const early = dueAt - at - skewMs;
       if (early > ROUNDING_MS) {
         const what = `it was made ready ${Math.round(early)} ms before its time`;
@@ -62,5 +62,14 @@ export class TimeCheck {
       }
       this.#throttled.set(claim, spec.throttle?.until ?? 0);
     }
+  }
+
+  /** Whether a manual retry of its workflow was under way, which ends the backoff of a step. */
+  #wasRetried(step: string, at: number, skewMs: number): boolean {
+    const slackMs = skewMs + ROUNDING_MS;
+    return [...this.#ledger.retries].some(
+      ({ id, from = at, until = at }) =>
+        step.startsWith(`${id}/`) && from - slackMs <= at && at <= until + slackMs,
+    );
   }
 }

@@ -80,8 +80,11 @@ export class Ledger {
   readonly purged = new Set<string>();
   /** Tasks that a client asked to move. */
   readonly moved = new Set<string>();
-  /** The manual retries that are under way, or whose commits may still arrive. */
-  readonly retries = new Set<{ readonly id: string }>();
+  /**
+   * The manual retries that are under way, or whose commits may still arrive. A storm is judged
+   * afterwards, so it has all of them, each with the times of its call and of its answer.
+   */
+  readonly retries = new Set<{ readonly id: string; from?: number; until?: number }>();
   /** The handler calls of each task, in order. */
   readonly runsOf = new Map<string, Run[]>();
 
