@@ -109,7 +109,7 @@ export class ViewCache {
     const clock = this.#clock;
     entry.startedAt = clock.monotonic();
     try {
-      const computing = this.#compute(request, entry.stop.signal);
+      const computing = this.#compute(request, entry);
       const answer = await whileAvailable(this.#app.checkedStore, clock, computing);
       const endedAt = clock.monotonic();
       const costMs = this.#costOf(key, endedAt - entry.startedAt);
@@ -123,12 +123,11 @@ export class ViewCache {
     this.#trim();
   }
 
-  async #compute({ view, query, visitor }: ViewRequest, signal: AbortSignal): Promise<ViewAnswer> {
+  async #compute({ view, query, visitor }: ViewRequest, entry: Entry): Promise<ViewAnswer> {
     const payloads = visitor.rights.has("payloads");
-    const readAt = this.#clock.monotonic();
-    const deps = await viewDepsAt(this.#app, this.#clock, query, signal);
+    const deps = await viewDepsAt(this.#app, this.#clock, query, entry.stop.signal);
     const answer = await view.read({ ...deps, ...this.redactionFor(visitor), payloads });
-    return { text: JSON.stringify(answer), after: view.after?.(answer), readAt };
+    return { text: JSON.stringify(answer), after: view.after?.(answer), readAt: entry.startedAt };
   }
 
   /** The shorter of the last two reads, because anything can hold up one, even another view. */

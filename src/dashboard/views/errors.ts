@@ -9,8 +9,6 @@ import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { ErrorGroup, ErrorList } from "../../client/contract.ts";
 import type { DeadLetter } from "../../index.ts";
 import { readLabels } from "../../task/read/label.ts";
-import { readTask } from "../../task/read/task-reader.ts";
-import { viewOf } from "../../task/read/view.ts";
 import {
   distinctMessages,
   type FailureGroup,
@@ -22,7 +20,7 @@ import {
 } from "../failure-groups.ts";
 import type { Redaction } from "../redaction.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
-import { momentOf, type View, type ViewDeps } from "./view.ts";
+import { momentOf, readShownTask, type View, type ViewDeps } from "./view.ts";
 
 const HISTOGRAM_BUCKETS = 12;
 
@@ -67,16 +65,10 @@ export const ERRORS: View = {
 };
 
 /** Gives each group the label of its newest task. */
-async function withLabels(
-  groups: readonly ErrorGroup[],
-  { store, redact }: ViewDeps,
-): Promise<ErrorGroup[]> {
+async function withLabels(groups: readonly ErrorGroup[], deps: ViewDeps): Promise<ErrorGroup[]> {
   const newestFirst = groups.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last));
   const examples = newestFirst.map(({ example, name }) => ({ id: example, name }));
-  const labels = await readLabels(examples, async (id) => {
-    const task = await readTask(store, id);
-    return task && redact(viewOf(task));
-  });
+  const labels = await readLabels(examples, (id) => readShownTask(deps, id));
   return groups.map((group) => {
     const label = labels.get(group.example);
     return label === undefined ? group : { ...group, label };

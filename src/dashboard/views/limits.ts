@@ -8,10 +8,8 @@ import { whyLimit } from "../../broker/why/why-limit.ts";
 import type { LimitAnswer, LimitList } from "../../client/contract.ts";
 import { readLabels } from "../../task/read/label.ts";
 import { readMinutes } from "../../task/read/read-statistics.ts";
-import { readTask } from "../../task/read/task-reader.ts";
-import { viewOf } from "../../task/read/view.ts";
 import { NotFound } from "../refusal.ts";
-import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
+import { asSent, momentOf, readShownTask, type View, type ViewDeps } from "./view.ts";
 
 const LIMITS_MAX = 200;
 const LATELY_MS = 900_000;
@@ -39,10 +37,7 @@ export const LIMIT: View = {
     const found = await viewLimit(store, name, now, query.get("key") || undefined);
     if (!found) throw new NotFound(`There is no limit ${name}.`);
     const { first, reason } = await whyLimit(store, now, name);
-    const labels = await readLabels(first, async (id) => {
-      const task = await readTask(store, id);
-      return task && deps.redact(viewOf(task));
-    });
+    const labels = await readLabels(first, (id) => readShownTask(deps, id));
     return {
       limit: asSent(found),
       first: first.map((task) => ({ ...asSent(task), label: labels.get(task.id) })),

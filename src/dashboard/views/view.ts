@@ -9,10 +9,12 @@ import type { Arrived } from "../../base/async/arrived.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { momentMs } from "../../base/time/moment.ts";
 import type { Right, ShownMoment } from "../../client/contract.ts";
-import type { AtOption, PastMoment, Revision } from "../../index.ts";
+import type { AtOption, PastMoment, Revision, TaskView } from "../../index.ts";
 import type { PlainStore } from "../../store/views.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import type { Redaction } from "../redaction.ts";
 
 /** What a view reads: one moment of the store, for one user. */
@@ -50,6 +52,15 @@ export async function viewDepsAt(
   const now = given === undefined || isRevision ? clock.now() : momentMs("at", given, clock.now());
   const past = at === undefined ? {} : { at: revision };
   return { app, clock, store, revision, past, now, query };
+}
+
+/** Reads a task as this user may see it. */
+export async function readShownTask(
+  { store, redact }: ViewDeps,
+  id: string,
+): Promise<TaskView | undefined> {
+  const task = await readTask(store, id);
+  return task && redact(viewOf(task));
 }
 
 /** Gives a value the type that it has as JSON, where a `Date` is text. It converts nothing. */
