@@ -95,6 +95,7 @@ export async function editedDefinition(
   const fields = Object.entries({
     ...stored,
     ...Object.fromEntries(changed.map(([, field]) => [field, resolved[field]])),
+    ...("overlap" in changes && { skipGiven: resolved.skipGiven }),
     rhythm: resolved.rhythm,
     byName,
   });

@@ -14,6 +14,7 @@ import { type RunNow, runRecord } from "./runs.ts";
 import {
   BUFFERED_MAX,
   claimOfRuns,
+  type Overlap,
   type RunRecord,
   type ScheduleRecord,
   type SkipReason,
@@ -75,7 +76,7 @@ export function nextStep(
   const from = catchUpCutoff(record, tick, now);
   if (tick < from) return skipMissed(refreshed, tick, from);
   const after = advanced(refreshed, tick);
-  return isUnblocked ? runStep(name, after, tick) : overlapStep(after, tick);
+  return isUnblocked ? runStep(name, after, tick) : overlapStep(after, tick, now);
 }
 
 /** The cutoff set by `catchUp`: ticks from this time on still run, and earlier ones are missed. */
@@ -94,10 +95,17 @@ function skipMissed(record: ScheduleRecord, tick: number, from: number): Schedul
   return skip(after, skipped, "missed");
 }
 
+/** The policy for a tick. By default, the missed ticks of a `catchUp` by time run in turn. */
+function overlapOf({ definition }: ScheduleRecord, tick: number, now: number): Overlap {
+  const { overlap, skipGiven, catchUp } = definition;
+  const isCaughtUp = typeof catchUp === "number" && tick < now - ON_TIME_MS;
+  return isCaughtUp && overlap === "skip" && !skipGiven ? "bufferAll" : overlap;
+}
+
 /** Applies the `overlap` policy to a tick that is due while an earlier run has not ended. */
-function overlapStep(record: ScheduleRecord, tick: number): ScheduleStep {
+function overlapStep(record: ScheduleRecord, tick: number, now: number): ScheduleStep {
   const { buffered } = record;
-  switch (record.definition.overlap) {
+  switch (overlapOf(record, tick, now)) {
     case "bufferOne":
       return buffered.length === 0 ? buffer(record, [tick]) : skip(record, [tick], "overlap");
     case "bufferAll":

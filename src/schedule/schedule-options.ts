@@ -52,7 +52,8 @@ export interface ScheduleSettings extends ScheduledTaskOptions {
   /**
    * Which missed runs to start after the Beat was down: `"none"`, the `"last"` one (the default),
    * or all that were missed within a duration, from 1 s to 10 years. A run is missed when it is
-   * more than 10 s late.
+   * more than 10 s late. With a duration, the missed runs wait for each other, up to 100 of them,
+   * unless `overlap` is set.
    */
   readonly catchUp?: "none" | "last" | Duration;
 }

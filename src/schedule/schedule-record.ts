@@ -97,6 +97,8 @@ const DEFINITION = {
   rhythm: "timing",
   jitterMs: "number?",
   overlap: "overlap",
+  /** 1: `overlap` is `"skip"` by choice and not by default, so it also skips missed runs. */
+  skipGiven: "number?",
   /** A number: all runs that were missed within that many milliseconds. */
   catchUp: "catchUp",
   expiresInMs: "number?",
@@ -133,7 +135,7 @@ export function isJobScheduler(name: string, { task, ownWorker }: DefinitionReco
  */
 export function settingsOfRuns({ definition, declared }: ScheduleRecord): TaskSettings {
   const { task, input, rhythm, jitterMs, overlap, catchUp, expiresInMs, ...rest } = definition;
-  const { unique, throttle, debounce, ...settings } = rest;
+  const { skipGiven, unique, throttle, debounce, ...settings } = rest;
   if (declared || settings.byName) return settings;
   return { ...settings, byName: settings.limitsGiven ? [...SETTLED, "limit"] : SETTLED };
 }
