@@ -201,9 +201,9 @@ export class TaskEditor implements TaskControl {
   }
 
   /** Retries a task that a filter has selected; see `retry/refusal.ts`. */
-  async retryMatching(id: string, options: RetryPlanOptions): Promise<void> {
+  async retryMatching(id: string, options: RetryPlanOptions): Promise<Pick<RetryPlan, "dueAt">> {
     const edit = parseRetryOptions(options, this.#runtime.clock.now());
-    await this.#retry(id, { ...edit, byFilter: true });
+    return this.#retry(id, { ...edit, byFilter: true });
   }
 
   async #retry(id: string, parsed: Edit): Promise<ManualRetryReceipt | RetryPlan> {
@@ -218,7 +218,9 @@ export class TaskEditor implements TaskControl {
     };
     const { answer, revision } = await this.#act("retry", id, requested, decide);
     const { reruns, keeps, warnings, cautions, lateResults, divergence, others = [] } = answer.plan;
+    const kept = answer.plan.dueAt && { dueAt: answer.plan.dueAt };
     const details = {
+      ...kept,
       ...(cautions?.length && { cautions }),
       ...(lateResults && { lateResults }),
       ...(divergence && { divergence }),
@@ -231,7 +233,7 @@ export class TaskEditor implements TaskControl {
       publish("etask:task:retry-warning", { id, name: spec.name, warning });
     // The generation counts manual retries, and grows only if the task had ended.
     const generation = generationOf(state) + (state && isFinal(state.state) ? 1 : 0);
-    return { id, revision, generation, warnings };
+    return { id, revision, generation, warnings, ...kept };
   }
 
   async #editWaiting(id: string, requested: Edit): Promise<Revision> {

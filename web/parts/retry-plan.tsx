@@ -9,6 +9,7 @@ import { withoutFlags } from "../page-wording.ts";
 import { client, linkTo, may } from "../state.ts";
 import { cancelQuestion, confirm } from "./confirm.tsx";
 import { repeatText } from "./repeat.ts";
+import { dateText } from "./time.tsx";
 
 type Task = Pick<TaskRow, "id" | "name" | "state" | "revision">;
 
@@ -45,7 +46,7 @@ interface Consent {
 
 /** Resolves to `undefined` unless the user agrees. `instead` leads to a safer action. */
 export async function confirmPlan(
-  { reruns, keeps, warnings, cautions = [], lateResults = [] }: RetryPlan,
+  { reruns, keeps, warnings, cautions = [], lateResults = [], dueAt }: RetryPlan,
   {
     instead,
     ...question
@@ -61,6 +62,7 @@ export async function confirmPlan(
     <div class="plan">
       <Checks warnings={warnings} cautions={cautions} />
       {instead}
+      {dueAt && <p>The task keeps its start time, {dateText(dueAt)}.</p>}
       {lateResults.map(({ task, pending }) => (
         <p key={task}>
           {task}{" "}
@@ -102,7 +104,7 @@ export async function mayRetry(
     return confirmPlan(plan, { title: `Retry ${name}?`, text, yes: "Retry", instead });
   }
   const isEmpty = plan.reruns.length + plan.keeps.length + plan.warnings.length === 0;
-  if (isEmpty && !plan.lateResults && !alwaysAsks && !isDangerous) return {};
+  if (isEmpty && !plan.lateResults && !plan.dueAt && !alwaysAsks && !isDangerous) return {};
   const again = alwaysAsks || isDangerous ? `Task ${shortId(id)} runs again.` : "";
   const risk = isDangerous ? " Its work may not be safe to do twice." : "";
   const question = { title: `Retry ${name}?`, text: again + risk, yes: "Retry" };

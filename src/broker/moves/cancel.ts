@@ -42,6 +42,7 @@ import { UNDOS_GIVEN_UP, waitsForKey } from "../../task/steps/paused.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { undoesFirst } from "./begin-undo.ts";
+import { withChosenDueAt } from "./cancel-facts.ts";
 import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
 import { type ParentSnapshot, readParent } from "./parent-update.ts";
@@ -259,7 +260,8 @@ export function cancelledPart(
   cancel: CancelDetails,
   { failedMs, parent }: { readonly failedMs: number; readonly parent: ParentSnapshot | undefined },
 ): Part {
-  const final = toEnded(current, "cancelled", cancel.at, failedMs, { cancel });
+  const facts = withChosenDueAt(cancel, task.spec, current);
+  const final = toEnded(current, "cancelled", cancel.at, failedMs, { cancel: facts });
   return move(task, final, { parent });
 }
 

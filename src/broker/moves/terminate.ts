@@ -32,7 +32,7 @@ import {
 } from "../../task/steps/no-undo-marker.ts";
 import { treeStopWrite } from "../../task/steps/over.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
-import { cancelFacts } from "./cancel-facts.ts";
+import { cancelFacts, withChosenDueAt } from "./cancel-facts.ts";
 import { move } from "./move.ts";
 import { type ParentSnapshot, parentIn, readParent } from "./parent-update.ts";
 import { readTaskRetention, retentionReader } from "./retention.ts";
@@ -74,8 +74,9 @@ function endPart(
   const { at, graceMs } = cancel;
   const current = currentState(task.spec, task.state);
   const isRunning = current.state === "running";
+  const facts = withChosenDueAt(cancelFacts(cancel), task.spec, current);
   const final = toEnded(current, "cancelled", at, failedMs, {
-    cancel: { ...cancelFacts(cancel), undo: false, ...(isRunning && { forced: true }) },
+    cancel: { ...facts, undo: false, ...(isRunning && { forced: true }) },
     // Resets the undo phase, so that a manual retry resumes the workflow and not its undos.
     ...(isUndoing(current) && { undo: UNDO.declared }),
     // Only the worker knows whether a running attempt has written a log, so assume that it has.

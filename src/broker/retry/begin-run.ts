@@ -70,7 +70,7 @@ export async function beginRun(
   requestedCause: RunCause,
   { clock, sequence, dryRun, stopping = [], byHook }: BeginOptions,
 ): Promise<Part> {
-  const cause = withOriginalDueAt(task, requestedCause, clock.now());
+  const cause = withKeptDueAt(task, requestedCause, clock.now());
   const { id, stateRevision } = task;
   const last = { ...task, state: currentState(task.spec, task.state) };
   const isWorkflow = hasSteps(last.state);
@@ -141,11 +141,21 @@ async function checkTasksBelow(
   return { guards: [keyAbsent(noUndoKey(id))], writes: [], hasOpenSteps: false };
 }
 
-/** A task that has failed before it was due keeps its time, unless the retry gives another. */
-function withOriginalDueAt(task: StoredTask, cause: RunCause, now: number): RunCause {
-  if (cause.is !== "retry" || cause.edit.dueAt !== undefined || !hasFailedBeforeDue(task, now))
-    return cause;
-  return { ...cause, edit: { ...cause.edit, dueAt: task.spec.dueAt as number } };
+/**
+ * The due time that a retry keeps: that of a task which was cancelled, or has failed, before that
+ * time. `undefined` if it has come since, or if the retry gives another.
+ */
+export function keptDueAt(task: StoredTask, edit: Edit, now: number): number | undefined {
+  if (edit.dueAt !== undefined) return undefined;
+  if (hasFailedBeforeDue(task, now)) return task.spec.dueAt;
+  const dueAt = task.state?.state === "cancelled" ? task.state.cancel?.dueAt : undefined;
+  return dueAt !== undefined && dueAt > now ? dueAt : undefined;
+}
+
+function withKeptDueAt(task: StoredTask, cause: RunCause, now: number): RunCause {
+  if (cause.is !== "retry") return cause;
+  const dueAt = keptDueAt(task, cause.edit, now);
+  return dueAt === undefined ? cause : { ...cause, edit: { ...cause.edit, dueAt, dated: true } };
 }
 
 /**

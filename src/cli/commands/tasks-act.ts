@@ -5,6 +5,7 @@
  * `changeCommand` builds one command from two operations: `tasks.cancel` runs when the user gives
  * ids, and `tasks.cancelMany` when the user gives a filter.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type {
   CancelOptions,
@@ -19,6 +20,7 @@ import { changeCommand } from "../many-tasks.ts";
 import type { Presentations } from "../operation-commands.ts";
 import { performPlanned, YES_FLAG } from "../planned-change.ts";
 import { retryMatching } from "../retry-matching.ts";
+import { timeText } from "../schedule-text.ts";
 
 const CANCEL_NOTES = `
 A waiting task is cancelled immediately. For a running task, the request is stored and its worker
@@ -42,7 +44,8 @@ With ids, retries those tasks, whatever their final state. Without ids, retries 
 that match all filters, or every failed task with --all; --state selects other final states. Steps
 are retried with their parent task. A retry is a new generation of the same task: its attempts and
 timeouts are reset, and its history is kept. With the id of a workflow that has not ended, its steps
-that wait in a backoff are tried now.
+that wait in a backoff are tried now. A task that was cancelled before its start time keeps that
+time, unless you pass --in or --at.
 
 With ids, the plan is printed first: the steps that run again, those that are kept, warnings, and
 cautions about work that may be done already. --dry-run prints only the plan. If it has warnings or
@@ -134,14 +137,13 @@ export const CHANGE_COMMANDS: Presentations = {
     },
     render: (
       { output },
-      { id, generation }: ManualRetryReceipt,
+      { id, generation, dueAt }: ManualRetryReceipt,
       { change }: { change: ManualRetryOptions },
-    ) =>
-      output.line(
-        change.acceptCode
-          ? `${id} will continue with the present code`
-          : `${id} will run again as generation ${generation}`,
-      ),
+    ) => {
+      if (change.acceptCode) return output.line(`${id} will continue with the present code`);
+      const when = dueAt ? ` at ${timeText(dueAt)}` : "";
+      output.line(`${id} will run again as generation ${generation}${when}`);
+    },
   }),
   resolve: {
     notes: RESOLVE_NOTES,

@@ -125,6 +125,7 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
    * Runs the task again after it has ended, in whatever state, as a new generation with the same id
    * and with fresh attempts and time limits. Resolves to a handle of that generation, which this
    * handle follows, too, with the `warnings` of its plan. With `dryRun`, only returns the plan.
+   * A task that was cancelled before its start time keeps that, unless `at` or `in` is given.
    * In a workflow that has not ended, the steps that wait in a backoff are tried now.
    *
    * @throws TaskNotEndedError (`TASK_NOT_ENDED`) for any other open task; nothing was changed.

@@ -90,6 +90,19 @@ export function continuesAt(state: StateRecord): number | undefined {
 }
 
 /**
+ * The due time that `at`, `in` or a reschedule has given a task that has not begun since. A
+ * backoff, a snooze, a sleep, a debounce and the jitter of a schedule are no such time.
+ */
+export function chosenDueAt(spec: SpecRecord, state: StateRecord): number | undefined {
+  if (state.state !== "scheduled" || state.calls) return undefined;
+  const dueAt = state.asleep ? state.dueAt : continuesAt(state);
+  if (dueAt === state.rescheduledTo) return dueAt;
+  // A retry drops `debounce` and `dueAt` from the spec, so the time that it gives counts.
+  const isComputed = spec.debounce || (spec.schedule && spec.dueAt !== undefined);
+  return state.takenAt === undefined && !isComputed ? dueAt : undefined;
+}
+
+/**
  * When a task fails if it has not ended. A deferred run has no deadline yet, because its total
  * timeout starts after the wait, unless it is the next round of a loop.
  */

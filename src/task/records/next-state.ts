@@ -44,7 +44,14 @@ function ownFieldsExcept(...carried: readonly OwnField[]): ReadonlySet<string> {
   return new Set(own.filter((field) => !carried.includes(field)));
 }
 
-const DROPPED_IF_SCHEDULED = ownFieldsExcept("asleep", "deferred", "hooks", "calls", "waitsFor");
+const DROPPED_IF_SCHEDULED = ownFieldsExcept(
+  "rescheduledTo",
+  "asleep",
+  "deferred",
+  "hooks",
+  "calls",
+  "waitsFor",
+);
 const DROPPED_IF_PENDING = ownFieldsExcept();
 const DROPPED_IF_PAUSED = ownFieldsExcept("waitsFor");
 const DROPPED_IF_RUNNING = ownFieldsExcept("reserved", "permits", "began", "adopted");

@@ -62,3 +62,24 @@ test("tasks retry: a warning that many tasks share is printed once", async () =>
     ],
   ]);
 });
+
+test("tasks retry: shows the start time that a cancelled task keeps", async () => {
+  await using sandbox = await makeSandbox();
+  const at = new Date(Date.now() + 86_400_000);
+  at.setUTCMilliseconds(1);
+  {
+    await using store = await openStore(sandbox.store, { inline: true });
+    await using app = await createApp({ store, logger: false });
+    for (const id of ["a", "b", "c"]) {
+      await (await app.tasks.enqueue("charge", 1, { id, at })).cancel();
+    }
+  }
+  const retry = (...flags: string[]) => sandbox.etask("tasks", "retry", ...flags);
+  const time = at.toISOString();
+  expect((await retry("a", "--dry-run")).stdout).toContain(
+    `starts at:  ${time} (to start it now, add --in 0s)`,
+  );
+  expect((await retry("a")).stdout).toBe(`a will run again as generation 2 at ${time}`);
+  expect((await retry("b", "--in", "0s")).stdout).toBe("b will run again as generation 2");
+  expect((await retry("--state", "cancelled")).stderr).toContain(`c keeps its start time, ${time}`);
+});

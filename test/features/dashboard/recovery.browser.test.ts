@@ -44,6 +44,21 @@ test("recovery: a retry shows its plan, and waits for the answer", async () => {
   expect(watched.faults).toEqual([]);
 });
 
+test("recovery: a retry shows the start time that a cancelled task keeps", async () => {
+  await using served = await serveDashboard([]);
+  const at = new Date(Date.UTC(new Date().getUTCFullYear() + 1, 5, 15, 12));
+  await (await served.app.tasks.enqueue("charge", 1, { id: "later", at })).cancel();
+  await using watched = await openPage(browser, `${served.url}#/task/later`);
+  const { page } = watched;
+  const dialog = page.getByRole("dialog");
+  await choose(page, "Retry");
+  await dialog.getByText(/The task keeps its start time, .*Jun/).waitFor();
+  await press(dialog, "Retry");
+  await page.getByText("later retried.").waitFor();
+  expect(await served.app.tasks.get("later")).toMatchObject({ state: "scheduled", dueAt: at });
+  expect(watched.faults).toEqual([]);
+});
+
 test("recovery: a bulk retry skips a task with a warning, and says so", async () => {
   await using served = await serveFailures();
   await using watched = await openPage(browser, `${served.url}#/tasks?tab=failed`);

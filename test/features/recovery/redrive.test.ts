@@ -158,7 +158,7 @@ test("retry: however the task ended, and with another input, queue, priority and
 
   const cancelled = await echo.delay("c", { in: "1h" });
   await app.tasks.cancel(cancelled.id);
-  await app.tasks.retry(cancelled.id);
+  await app.tasks.retry(cancelled.id, { in: 0 });
   expect(await world.drive(app.tasks.handle(cancelled.id).result())).toBe("c");
 
   const expired = await echo.delay("d", { queue: "nobody", expiresIn: "2s" });
@@ -329,7 +329,7 @@ test("retryMany: with state those that ended like this, steps with the task they
   expect(both.ids).toEqual(expect.arrayContaining(["flow", "off"]));
   expect((await app.tasks.retryMany({ ...dry, until: "1s" })).ids).not.toContain("off");
   health.well = true;
-  const change = { queue: "other" };
+  const change = { queue: "other", in: 0 };
   const report = await app.tasks.retryMany({ state: "cancelled", change });
   expect(report).toEqual({ retried: 1, skipped: 0, ids: ["off"], more: false, warned: [] });
   expect(await world.drive(off.result())).toBe("off");

@@ -8,8 +8,9 @@ import { createWorld } from "../../support/world.ts";
 /**
  * Every write for tasks that use neither steps nor limits, as the version before these made them.
  * The records of that version (commit 600ffcd) have since gained `firstAt`, `retryAt`, `forId`,
- * `listed` and the `queue` of a due entry, which it ignores. Whoever changes `ordinary-writes.txt`
- * on purpose runs this test with `-u`. Nothing in it happens at once, so no race decides the order.
+ * `listed`, `cancel.dueAt` and the `queue` of a due entry, which it ignores. Whoever changes
+ * `ordinary-writes.txt` on purpose runs this test with `-u`. Nothing in it happens at once, so no
+ * race decides the order.
  */
 /** The random id of a worker or Beat. */
 const PROCESS_ID = /\b[\da-f]{16}\b/g;
