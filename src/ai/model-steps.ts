@@ -98,8 +98,10 @@ export class ModelSteps {
   async #step(model: Model, params: ModelParams) {
     const turn = this.#turn;
     const { maxRetries = RETRIES_DEFAULT, timeout: limits } = turn.settings;
-    const { retry = { ...BACKOFF, attempts: maxRetries + 1 }, estimate = this.#estimate(params) } =
-      turn.options;
+    const { retry: policy = BACKOFF, estimate = this.#estimate(params) } = turn.options;
+    // `ctx.step` refuses a policy that is no object.
+    const lacksAttempts = typeof policy === "object" && Object(policy).attempts === undefined;
+    const retry = lacksAttempts ? { ...policy, attempts: maxRetries + 1 } : policy;
     const timeout = typeof limits === "object" ? (limits.stepMs ?? limits.totalMs) : limits;
     this.#callCount += 1;
     const setup = {

@@ -16,7 +16,7 @@ import { ADDED_TO, signatureOf } from "../task/define/app-definition.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { type AppPlan, layoutNeedsOf, requireTasks } from "./app-options.ts";
-import { checkClasses, type Declared, warnOfNoRetries, withLimits } from "./declare-app.ts";
+import { checkClasses, type Declared, withLimits } from "./declare-app.ts";
 import { isTestApp } from "./open-tests.ts";
 
 const CLOSED = "The app is closed. Call addTasks() before app.close().";
@@ -84,7 +84,6 @@ export class TaskAdder {
     // Commands and `testApp({ app })` read the definition. What a test adds ends with that test.
     if (!isTestApp(plan))
       Reflect.set(definition, "tasks", [...(definition.tasks ?? []), ...unknown]);
-    warnOfNoRetries(tasks, plan);
   }
 
   /** Stores what the `added` tasks declare. `all` are the app's tasks including these. */

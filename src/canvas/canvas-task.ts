@@ -65,7 +65,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
 
   /** The stored input: the plan together with the actual input. */
   wrap(input: unknown, options: DelayOptions = {}): CanvasInput {
-    const plan = this.#canvas.plan({ ...inheritedOptionsOf(this), ...inheritedOptionsOf(options) });
+    const plan = this.#canvas.plan(inheritedOptionsOf(options, this));
     return canvasInput(plan, input, options);
   }
 

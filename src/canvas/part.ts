@@ -16,7 +16,7 @@ import {
 } from "../task/define/enqueue-options.ts";
 import { hasBudget, type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
 import { warnOfStep } from "../task/define/option-warning.ts";
-import { warnOfNoAttempts } from "../task/define/retry-warning.ts";
+import { withAttempts } from "../task/define/retry-policy.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import { changesOf, isListed, needsName } from "../task/define/variant.ts";
 import { tagsFollowInput } from "../task/tags.ts";
@@ -50,9 +50,14 @@ const INHERITED = optionsWhere(
 /** See {@link INHERITED}. */
 export type InheritedOptions = Pick<DelayOptions, Inherited>;
 
-/** Picks from `options` those that the parts of a canvas inherit. */
-export function inheritedOptionsOf(options: TaskOptions): InheritedOptions {
-  return withoutUndefined(INHERITED.map((option) => [option, options[option]]));
+/** Picks the options that the parts of a canvas inherit: from `options`, else from `defaults`. */
+export function inheritedOptionsOf(
+  options: TaskOptions,
+  defaults: TaskOptions = {},
+): InheritedOptions {
+  const retry = withAttempts(options.retry, defaults.retry);
+  const own = (option: Inherited) => (option === "retry" ? retry : options[option]);
+  return withoutUndefined(INHERITED.map((option) => [option, own(option) ?? defaults[option]]));
 }
 
 /** The name of the first option that is set, and that parts do not inherit; else `undefined`. */
@@ -88,11 +93,12 @@ export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): Tas
   const hasComputedTags = tagsFollowInput(tags);
   if (hasComputedTags && changes?.tags && isListed(task)) throw needsName(task, "function in tags");
   // Workers take `retry` and `timeout` from their own definition. So store only a variant's change,
-  // or the canvas's value if the task has none.
-  const policy = (option: "retry" | "timeout") =>
-    changes?.[option] ?? (task[option] === undefined ? inherited[option] : undefined);
+  // or what the canvas adds.
+  const retry = withAttempts(changes?.retry, inherited.retry) ?? addedRetry(task, inherited);
+  const timeout = changes?.timeout ?? (task.timeout === undefined ? inherited.timeout : undefined);
   const fieldOf = (option: Planned): readonly [string, unknown] => {
-    if (option === "retry" || option === "timeout") return [option, policy(option)];
+    if (option === "retry") return [option, retry];
+    if (option === "timeout") return [option, timeout];
     if (option === "atMostOnce") return [option, task.atMostOnce || inherited.atMostOnce];
     // A function of the input cannot be stored, so the entry only says that there is one.
     if (option === "limit" && hasComputedLimit) return ["keyed", true];
@@ -102,9 +108,17 @@ export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): Tas
   const plan: TaskPlan = withoutUndefined([["task", name], ...PLANNED.map(fieldOf)]);
   // Warn now of options that a part ignores: the executing worker may lack the definition.
   warnOfStep(task, "part");
-  warnOfNoAttempts(policy("retry"), () => `retry of the part ${name}`);
   DEFINITIONS.set(plan, task);
   return plan;
+}
+
+/** The canvas's policy for a task that has none, or its attempts for a policy that lacks them. */
+function addedRetry({ retry: own }: RegisteredTask, { retry }: InheritedOptions) {
+  if (own === undefined) return retry;
+  if (own.attempts !== undefined || retry?.attempts === undefined) return undefined;
+  // Functions and classes cannot be stored. A worker applies the definition's conditions anyway.
+  const { retryIf: _retryIf, noRetry: _noRetry, backoff, ...numbers } = own;
+  return { ...numbers, ...(typeof backoff === "string" && { backoff }), attempts: retry.attempts };
 }
 
 /**

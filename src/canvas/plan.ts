@@ -64,7 +64,7 @@ type Steps = Pick<TaskContext, "run" | "map" | "all">;
  */
 export function planOf(task: RegisteredTask, inherited: InheritedOptions = {}): Plan {
   if (!isCanvas(task)) return taskPlan(task, inherited);
-  return (task.wrap(undefined, { ...inherited, ...inheritedOptionsOf(task) }) as CanvasInput).plan;
+  return (task.wrap(undefined, inheritedOptionsOf(task, inherited)) as CanvasInput).plan;
 }
 
 /** Whether a task is a canvas, also one of another copy of the package. */

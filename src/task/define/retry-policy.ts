@@ -13,6 +13,7 @@ import {
   requireOneOf,
   shown,
 } from "../../base/values/options.ts";
+import { isObject } from "../records/record-schema.ts";
 import type { RetryRecord } from "../records/records.ts";
 
 /** How the pause before the next attempt grows. */
@@ -23,7 +24,10 @@ export type Jitter = "none" | "half" | "full";
 
 /** The retry policy of a single enqueue or a queue. It is stored, so it holds no functions. */
 export interface StoredRetryOptions {
-  /** The number of attempts, including the first, from 1 to 1,000. Default 1: no retry. */
+  /**
+   * The number of attempts, including the first, from 1 to 1,000. Default: those of the next policy
+   * in the order step, call, definition, queue; or else 1, which means no retry.
+   */
   readonly attempts?: number;
   /**
    * How the pause grows, up to `max`. `"immediate"`: no pause; `"constant"`: always `delay`;
@@ -100,7 +104,7 @@ function returnsTrue(answer: unknown): boolean {
 }
 
 /** The policy without retries. */
-export const NO_RETRY: RetryRecord = resolveStoredRetry({});
+export const NO_RETRY: RetryRecord = resolveStoredRetry({ attempts: 1 });
 
 /**
  * Validates a definition's policy, and separates what can be stored from functions and classes.
@@ -143,9 +147,10 @@ export function resolveStoredRetry(given: StoredRetryOptions): RetryRecord {
     );
   }
   const { noRetry, jitter } = given;
+  const attempts = given.attempts ?? undefined;
   const delayMs = retryDelayOf(given.delay);
   return {
-    attempts: requireInteger("retry.attempts", given.attempts ?? 1, 1, 1_000),
+    attempts: attempts === undefined ? 0 : requireInteger("retry.attempts", attempts, 1, 1_000),
     backoff: requireOneOf("retry.backoff", given.backoff ?? "exponential", BACKOFFS),
     delayMs,
     maxMs: durationMs("retry.max", given.max ?? defaultMaxMs(delayMs), 0, PAUSE_MS_MAX),
@@ -154,15 +159,24 @@ export function resolveStoredRetry(given: StoredRetryOptions): RetryRecord {
   };
 }
 
+/** `own` with the attempts of `next`, unless it has its own. An invalid value is passed on. */
+export function withAttempts<Own extends RetryOptions | undefined>(
+  own: Own,
+  next: Pick<RetryOptions, "attempts"> | undefined,
+): Own {
+  const lacksAttempts = isObject(own) && own.attempts === undefined;
+  return lacksAttempts && next?.attempts ? { ...own, attempts: next.attempts } : own;
+}
+
 /**
  * Converts a stored policy back to options, and applies `changes`. If `max` had its default and the
  * new `delay` is longer, `max` is raised to that delay.
  */
 export function changedRetry(stored: RetryRecord, changes: StoredRetryOptions): StoredRetryOptions {
-  const { delayMs, maxMs, ...rest } = stored;
+  const { attempts, delayMs, maxMs, ...rest } = stored;
   const grows = changes.delay !== undefined && maxMs === defaultMaxMs(delayMs);
   const max = grows ? Math.max(maxMs, retryDelayOf(changes.delay)) : maxMs;
-  return { ...rest, delay: delayMs, max, ...changes };
+  return withAttempts({ ...rest, delay: delayMs, max, ...changes }, { attempts });
 }
 
 function retryDelayOf(delay: Duration | undefined): number {

@@ -105,7 +105,10 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate" | "onFailed"> 
    * `created: false`, and nothing is enqueued. Default: a generated id.
    */
   readonly id?: string;
-  /** Replaces the definition's policy. It is stored, so it holds no functions. */
+  /**
+   * Replaces the definition's policy, except for `attempts` if it leaves them out. It is stored,
+   * so it holds no functions.
+   */
   readonly retry?: StoredRetryOptions;
   /** The task starts after this delay, from 0 to 10 years. Not together with `at`. */
   readonly in?: Duration;

@@ -11,7 +11,12 @@
 import { bindToSources, type Named } from "./bindings.ts";
 import type { DelayOptions, TaskOptions } from "./enqueue-options.ts";
 import { TaskUnboundError } from "./enqueuer.ts";
-import { type RetryOptions, resolveRetry, type StoredRetryOptions } from "./retry-policy.ts";
+import {
+  type RetryOptions,
+  resolveRetry,
+  type StoredRetryOptions,
+  withAttempts,
+} from "./retry-policy.ts";
 
 interface Derived {
   readonly base: Named;
@@ -72,7 +77,9 @@ export function withChanges<Options extends Pick<DelayOptions, "retry" | "timeou
 ): Options {
   const changes = changesOf(task);
   if (changes?.retry === undefined && changes?.timeout === undefined) return given;
-  const retry = given.retry ? withNoRetry(given.retry, changes.retry) : changes.retry;
+  const retry = given.retry
+    ? withAttempts(withNoRetry(given.retry, changes.retry), changes.retry)
+    : changes.retry;
   const timeout = given.timeout ?? changes.timeout;
   return { ...given, ...(retry && { retry }), ...(timeout !== undefined && { timeout }) };
 }

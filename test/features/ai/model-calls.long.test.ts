@@ -159,3 +159,11 @@ test("a ToolLoopAgent keeps its settings, and takes UI messages", async () => {
   expect((await turn.result()).output).toEqual({ a: "b" });
   expect(turn.mock.requests[1]?.text).toMatch(/Help Ada.*secret prompt.*seen/);
 });
+
+test("a retry policy without attempts takes them from maxRetries", async () => {
+  const script = [{ status: 503 }, { status: 503 }, { text: "Too late" }];
+  const setup = { call: { maxRetries: 1 }, options: { retry: { delay: 10 } } };
+  await using turn = await startTurn(script, setup);
+  await expect(turn.result()).rejects.toThrow("The mock answers 503.");
+  expect(turn.mock.requests).toHaveLength(2);
+});

@@ -99,10 +99,6 @@ test("testApp({ app }) has the app's added tasks, and keeps its own to itself", 
 
 test("added tasks are checked as at the start", async () => {
   await using t = await testApp({ tasks: [] });
-  using warned = noteEvents("etask:task:never-retried");
-  await t.app.addTasks([echo("once", { retry: { delay: "1s" } })]);
-  await t.app.addTasks([echo("other")]);
-  expect(warned.seen).toEqual([{ name: "once" }]);
   class Mistaken extends BaseTask {
     readonly name = "mistaken";
     constructor() {

@@ -61,7 +61,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/input",
     "define/limit-options",
     "define/replay",
-    "define/retry-warning",
     "define/run-task",
     "define/steps",
     "define/stream",

@@ -4,7 +4,6 @@ import { createDashboard } from "../../../src/dashboard/index.ts";
 import { defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
 import { createMetrics } from "../../../src/metrics/index.ts";
 import { createProbe } from "../../../src/probe/index.ts";
-import { noteEvents } from "../../support/events.ts";
 import { createWorld } from "../../support/world.ts";
 
 const other = defineTask({ name: "other", run: () => {} });
@@ -60,18 +59,6 @@ test("misused: a task after its app was closed, or before there is one", async (
   });
   const never = defineTask({ name: "never", run: () => {} });
   await expect(never.delay()).rejects.toThrow("List it in createApp({ tasks: [...] }) first.");
-});
-
-test("misused: a policy for retries that does not say how many is told of", async () => {
-  await using world = createWorld();
-  using heard = noteEvents("etask:task:never-retried");
-  const run = () => 1;
-  await world.app([
-    defineTask({ name: "once", run }),
-    defineTask({ name: "thrice", retry: { attempts: 3 }, run }),
-    defineTask({ name: "mail", retry: { backoff: "exponential", delay: "1s" }, run }),
-  ]);
-  expect(heard.seen).toEqual([{ name: "mail" }]);
 });
 
 type LooseApp = Record<"broker" | "backend" | "tasks", Loose>;

@@ -28,8 +28,7 @@ import type { Callback, CallbackOptions } from "../../../task/define/callback.ts
 import { optionsFor } from "../../../task/define/enqueue-options.ts";
 import { requireSchema } from "../../../task/define/input.ts";
 import { isSource } from "../../../task/define/inputs.ts";
-import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
-import { warnOfNoAttempts } from "../../../task/define/retry-warning.ts";
+import { resolveStoredRetry, withAttempts } from "../../../task/define/retry-policy.ts";
 import type { Signal } from "../../../task/define/signal.ts";
 import type {
   MapOptions,
@@ -357,8 +356,6 @@ function parseUndo(name: string, options: UncheckedOptions): Undo | undefined {
   if (typeof ifUnsure !== "boolean") {
     throw misused(`Step ${name}: undoIfUnsure must be true or false`, ifUnsure);
   }
-  if (retry) warnOfNoAttempts(retry, () => `retry of the step ${name}`);
-  if (undoRetry) warnOfNoAttempts(undoRetry, () => `undoRetry of the step ${name}`);
   if (undo === undefined && undoRetry === undefined && !ifUnsure) return undefined;
   if (typeof undo !== "function") {
     const option = ifUnsure ? "undoIfUnsure" : "undoRetry";
@@ -367,7 +364,7 @@ function parseUndo(name: string, options: UncheckedOptions): Undo | undefined {
   }
   if (undoRetry !== undefined)
     withStepNameInErrors(`${name}, undoRetry`, () => resolveStoredRetry(undoRetry));
-  const policy = undoRetry ?? retry;
+  const policy = withAttempts(undoRetry, retry) ?? retry;
   return {
     run: undo,
     ifUnsure,
