@@ -171,7 +171,8 @@ test("tasks retry: --state chooses like that of tasks list, within a limit, and 
   const rest = /^2 retried; more may match: continue with --cursor (\S+)\.$/;
   const [, cursor = ""] = rest.exec(some.stderr) ?? [];
   const others = await retry("--state", "failed", "cancelled", "--limit", "2", "--cursor", cursor);
-  expect(others).toMatchObject({ code: 0, stdout: "c", stderr: "1 retried." });
+  expect(others).toMatchObject({ code: 0, stdout: "c" });
+  expect(others.stderr).toMatch(/^c keeps its start time, \S+\n1 retried\.$/);
   const open = await retry("--state", "pending");
   expect({ code: open.code, stdout: open.stdout }).toEqual({ code: 2, stdout: "" });
   expect(open.stderr).toMatch(/succeeded, failed, cancelled, expired/);

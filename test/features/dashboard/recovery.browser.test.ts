@@ -51,8 +51,9 @@ test("recovery: a retry shows the start time that a cancelled task keeps", async
   await using watched = await openPage(browser, `${served.url}#/task/later`);
   const { page } = watched;
   const dialog = page.getByRole("dialog");
-  await choose(page, "Retry");
-  await dialog.getByText(/The task keeps its start time, .*Jun/).waitFor();
+  await press(page.locator(".actions"), "Retry");
+  const shown = await dialog.getByText("The task keeps its start time").textContent();
+  expect(shown).toContain(`${at.getUTCFullYear()}`);
   await press(dialog, "Retry");
   await page.getByText("later retried.").waitFor();
   expect(await served.app.tasks.get("later")).toMatchObject({ state: "scheduled", dueAt: at });
