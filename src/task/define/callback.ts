@@ -4,15 +4,16 @@
  */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { EtaskError } from "../../base/errors.ts";
+import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 
 /** Options of `ctx.callback`. */
 export interface CallbackOptions<Value = unknown> {
   /**
-   * Ends the wait with `undefined` after this time, which counts from the call of `ctx.callback`.
-   * At most 10 years. Default: no limit.
+   * Ends the wait with `undefined` at this date, or after this duration, which counts from the call
+   * of `ctx.callback`. At most 10 years. Default: no limit.
    */
-  readonly timeout?: Duration;
+  readonly timeout?: Duration | Instant;
   /** Reports the wait as a finding after this time, without ending it. From 1 s to 10 years. */
   readonly warnAfter?: Duration;
   /**
@@ -26,7 +27,10 @@ export interface CallbackOptions<Value = unknown> {
 export interface Callback<Value = unknown> {
   /** A secret for `app.callbacks.complete`. It is safe in a URL, and the same in every replay. */
   readonly token: string;
-  /** The value, `true` if there is none; `undefined` if the timeout passes first. */
+  /**
+   * The value, `true` if there is none; `undefined` if the timeout passes first. A call after the
+   * callback has lost a `ctx.race` pauses the workflow.
+   */
   result(): Promise<Value | undefined>;
 }
 

@@ -147,10 +147,10 @@ export interface StepResults<Out> extends AsyncIterable<Out> {
 /** Options of a wait for a signal. */
 export interface SignalOptions {
   /**
-   * Ends the wait with `undefined` if no signal has come within this time. At most 10 years; a
-   * negative duration is over at once. Default: no limit.
+   * Ends the wait with `undefined` if no signal has come within this duration, or by this date. At
+   * most 10 years; a negative duration is over at once. Default: no limit.
    */
-  readonly timeout?: Duration;
+  readonly timeout?: Duration | Instant;
   /** Reports the wait as a finding after this time, without ending it. From 1 s to 10 years. */
   readonly warnAfter?: Duration;
   /** The name of the step. Default: that of the signal. */
@@ -223,7 +223,11 @@ export interface TaskSteps {
    * elsewhere.
    */
   race<const Parts extends readonly unknown[]>(parts: Parts): Promise<Awaited<Parts[number]>>;
-  /** Sleeps for a duration or until a time, at most 10 years. A negative duration is due now. */
+  /**
+   * Sleeps for a duration or until a date, at most 10 years. A date comes before every later event,
+   * however late the workers are. A negative duration is due now, and so is a date from before the
+   * task's creation.
+   */
   sleep(name: string, time: Duration | Instant): Promise<void>;
   /**
    * Waits for a signal and returns its value, `true` if it has none; `undefined` if the timeout

@@ -8,14 +8,7 @@
  */
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
-import { type Instant, instantMs, isInstant } from "../../../base/time/date.ts";
-import {
-  type Duration,
-  durationMs,
-  parseDuration,
-  plainDuration,
-  TEN_YEARS_MS,
-} from "../../../base/time/duration.ts";
+import { durationMs, TEN_YEARS_MS } from "../../../base/time/duration.ts";
 import { kindOf } from "../../../base/values/canvas-names.ts";
 import {
   requireBoolean,
@@ -30,13 +23,14 @@ import { requireSchema } from "../../../task/define/input.ts";
 import { isSource } from "../../../task/define/inputs.ts";
 import { resolveStoredRetry, withAttempts } from "../../../task/define/retry-policy.ts";
 import type { Signal } from "../../../task/define/signal.ts";
-import type {
-  MapOptions,
-  RunOptions,
-  SignalOptions,
-  StepContext,
-  StepOptions,
-  TaskSteps,
+import {
+  type MapOptions,
+  type RunOptions,
+  type SignalOptions,
+  type StepContext,
+  StepMisusedError,
+  type StepOptions,
+  type TaskSteps,
 } from "../../../task/define/steps.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { isTask } from "../../../task/define/task-module.ts";
@@ -50,6 +44,7 @@ import {
 import { requireSignalName } from "../../../task/steps/step-names.ts";
 import { Listeners, observed, unobserved } from "../heuristics/awaited.ts";
 import { CallbackWork } from "../kinds/callback.ts";
+import { type Deadline, parseDeadline } from "../kinds/deadline.ts";
 import { FunctionWork } from "../kinds/function.ts";
 import { Races } from "../kinds/race.ts";
 import { type StepSource, TaskWork } from "../kinds/task.ts";
@@ -59,7 +54,8 @@ import { MapWork } from "../map/map.ts";
 import { runnerOf } from "../transaction/runner.ts";
 import { StepRow } from "../transaction/step-row.ts";
 import { requireFormerNames } from "./former-names.ts";
-import { callbackLost, notInChunk, type StepType } from "./misuse.ts";
+import { callbackLost, notInChunk, pausing, type StepType } from "./misuse.ts";
+import { hadPassedMistake } from "./own-errors.ts";
 import type { Use } from "./repeated-names.ts";
 import type { CreateWork, Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
@@ -253,7 +249,8 @@ function waitingMethods(requester: Requester): Pick<TaskSteps, "sleep" | "waitFo
         const usage = 'ctx.sleep takes a name and a time, as in ctx.sleep("wait", "1h")';
         throw new InvalidOptionsError(`${usage}; got ${shown(name)}, and undefined as the time.`);
       }
-      const create = (step: Step) => new WaitWork(step, undefined, () => dueOf(time, now()));
+      const due = () => parseDeadline("time", time, now());
+      const create = (step: Step) => new WaitWork(step, undefined, due);
       return requester.request(name, { kind: "time" }, create);
     },
     waitFor: (signal: Signal, options: SignalOptions = {}) => {
@@ -310,7 +307,7 @@ function openCallback(requester: Requester, name: string, options: CallbackOptio
     let wasResultCalled = false;
     const result = () => {
       if (step.work instanceof CallbackWork && step.work.isStopped) {
-        const error = callbackLost(name);
+        const error = lostCallbackError(workflow, name);
         workflow.looseFailures.noteError(error);
         return Promise.reject(error);
       }
@@ -331,23 +328,22 @@ function openCallback(requester: Requester, name: string, options: CallbackOptio
   });
 }
 
+/** The error for `result()` of a callback that has lost a race. A failure would run the undos. */
+function lostCallbackError(workflow: Workflow, name: string): Error {
+  const error = callbackLost(name);
+  // A branch that has lost may still get here, and its error harms nothing.
+  const isOver = workflow.scope.isLost || workflow.undos.phase || workflow.isClosed;
+  if (isOver || hadPassedMistake(workflow)) return error;
+  return workflow.refuse(pausing(new StepMisusedError(error.message)));
+}
+
 function warnMsOf({ warnAfter }: Pick<SignalOptions, "warnAfter">): number | undefined {
   if (warnAfter === undefined) return undefined;
   return durationMs("warnAfter", warnAfter, 1_000, TEN_YEARS_MS);
 }
 
-function timeoutAt(now: number, timeout: Duration | undefined): number | undefined {
-  return timeout === undefined ? undefined : now + waitMs("timeout", timeout);
-}
-
-/** A negative duration, as from `deadline - ctx.now()`, is due now. */
-function waitMs(option: string, duration: Duration): number {
-  const plain = plainDuration<never>(duration);
-  const isNegative =
-    typeof plain === "string"
-      ? plain.startsWith("-") && parseDuration(plain.slice(1)) !== undefined
-      : Number.isFinite(plain) && plain < 0;
-  return isNegative ? 0 : durationMs(option, duration, 0, TEN_YEARS_MS);
+function timeoutAt(now: number, timeout: SignalOptions["timeout"]): Deadline | undefined {
+  return timeout === undefined ? undefined : parseDeadline("timeout", timeout, now);
 }
 
 /** Checks a step's undo options and returns its undo. So a mistake shows now, not at the undo. */
@@ -437,15 +433,4 @@ function signalName(signal: Signal, method = "ctx.waitFor"): string {
 
 function misused(wanted: string, got: unknown): InvalidOptionsError {
   return new InvalidOptionsError(`${wanted}; got ${shown(got)}.`);
-}
-
-/** The end of a sleep in epoch milliseconds, from a duration or a point in time. */
-function dueOf(time: Duration | Instant, now: number): number {
-  if (typeof time === "number" && time > TEN_YEARS_MS) {
-    throw misused("A number is read as a duration, so pass a point in time as a Date", time);
-  }
-  if (!isInstant(time)) return now + waitMs("time", time);
-  const until = instantMs("time", time);
-  if (until <= now + TEN_YEARS_MS) return until;
-  throw new InvalidOptionsError("A task can sleep for at most 10 years.");
 }

@@ -63,7 +63,10 @@ export const UNREAD: StepState = { is: "open", seenAt: 0, seenTime: 0 };
 /** The deadline of a sleep or a wait. */
 export interface Timer {
   readonly due: number;
-  /** The revision of the record with the deadline; `Infinity` until it is stored. */
+  /**
+   * It overtakes only events with a higher revision. That is the revision of the record with the
+   * deadline, and `Infinity` until that is stored. For a date it is 0.
+   */
   readonly storedAt: Revision;
 }
 

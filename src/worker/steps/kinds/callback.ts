@@ -25,6 +25,7 @@ import type { Reading, Step, StepWork } from "../engine/step.ts";
 import type { Timer } from "../engine/step-state.ts";
 import type { Waits } from "../engine/waits.ts";
 import { answerWrite, type SignalAnswer } from "./answers.ts";
+import type { Deadline } from "./deadline.ts";
 import { readUnreadSignals, WaitWork } from "./wait.ts";
 
 /** The time limit for an asynchronous schema. The workflow gets no event while a check runs. */
@@ -41,7 +42,12 @@ export class CallbackWork implements StepWork {
   isStopped = false;
   readonly #wait: WaitWork;
 
-  constructor(step: Step, getDeadline: () => number | undefined, schema: Schema, warnMs?: number) {
+  constructor(
+    step: Step,
+    getDeadline: () => Deadline | undefined,
+    schema: Schema,
+    warnMs?: number,
+  ) {
     this.step = step;
     this.#wait = new WaitWork(step, callbackSignal(step.key), getDeadline, warnMs, {
       read: (host, signal) => readFirstValid(host, signal, schema),
