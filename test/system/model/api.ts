@@ -30,6 +30,9 @@ export interface MapResults {
   toArray(): Promise<unknown[]>;
 }
 
+/** A duration in milliseconds, or a date. */
+export type Time = number | Date;
+
 export type Branches = Readonly<Record<string, () => unknown>>;
 
 /** The steps of a workflow, with looser types than those of the real `ctx`. */
@@ -37,8 +40,8 @@ export interface Ctx<Task = unknown> {
   step(name: string, work: (one: Try) => unknown, options?: StepOptions): Promise<unknown>;
   run(task: Task, input: unknown, options: StepOptions & { as: string }): Promise<unknown>;
   map(task: Task, inputs: readonly unknown[], options: MapOptions): Promise<MapResults>;
-  sleep(name: string, ms: number): Promise<unknown>;
-  waitFor(signal: { name: string }, options: { as: string; timeout?: number }): Promise<unknown>;
+  sleep(name: string, time: Time): Promise<unknown>;
+  waitFor(signal: { name: string }, options: { as: string; timeout?: Time }): Promise<unknown>;
   all(parts: readonly unknown[]): Promise<unknown[]>;
   race(parts: readonly unknown[] | Branches): Promise<unknown>;
   now(): number;

@@ -20,6 +20,7 @@ const SOME: Shares = { undo: 0.25, again: 0.15, since: 0.05, ask: 0.08 };
 /**
  * The modes for rules 11 to 14. Each uses all their features, and one of them most. In `hurry` and
  * `input`, a new run mostly begins without a pause, while tasks of the old one are still stopping.
+ * Only `dates` has sleeps and waits that end at dates.
  */
 const FEATURES = {
   undo: { shares: { ...SOME, undo: 0.7 }, fates: [...TWISTS, "cancel", "retry"] },
@@ -33,6 +34,7 @@ const FEATURES = {
     fates: ["retry", "cancel and retry", "cancel and retry", "retry from", "long"],
   },
   input: { shares: { ...SOME, undo: 0.5, ask: 0.15 }, fates: ["retry with input"] },
+  dates: { shares: SOME, fates: [...FATES, "downtime", "downtime", "downtime", "downtime"] },
 } as const satisfies Record<string, { shares: Shares; fates: readonly Twist[] }>;
 type Feature = keyof typeof FEATURES;
 
@@ -155,7 +157,15 @@ async function caseOfFeature(seed: number, mode: Feature): Promise<Case> {
   // The rules do not say how long work may ignore a `totalTimeout`.
   const failing = fate.includes("retry") || fate === "totalTimeout";
   const lingering = mode === "hurry" || mode === "input";
-  const program = generate(random, { plain: false, timed: true, failing, lingering, shares });
+  const dates = mode === "dates";
+  const program = generate(random, {
+    plain: false,
+    timed: true,
+    failing,
+    lingering,
+    dates,
+    shares,
+  });
   const setting = await twistOf(fate, program, random.next);
   const hurries = lingering && setting?.retryAt !== undefined && random.next() < 0.8;
   return { program, setting: hurries ? { ...setting, retryAt: 0 } : setting };

@@ -2,7 +2,7 @@
 
 import type { Random } from "../../../src/base/values/random.ts";
 import type { TryOptions } from "./api.ts";
-import type { Leaf, Node, Part, Program, Sending, Undo, Work } from "./program.ts";
+import type { Dated, Leaf, Node, Part, Program, Sending, Undo, Work } from "./program.ts";
 
 /** Times at which the engine changes its ways. */
 const THRESHOLDS = [10, 20, 250, 250, 500, 500, 1_000, 1_000, 5_000];
@@ -29,6 +29,8 @@ export interface Flavour {
    * signal, and most undos are theirs, so that the workflow ends without waiting for them.
    */
   readonly lingering?: boolean;
+  /** Most sleeps and waits of the outermost workflow end at dates, and there are more of them. */
+  readonly dates?: boolean;
   readonly shares?: Shares;
 }
 
@@ -110,6 +112,12 @@ class Generator {
     return { undo: { work, ...(retry && { retry }), ...(ifUnsure && { ifUnsure }) } };
   }
 
+  /** Some dates are before the workflow's creation. */
+  date(): Dated {
+    if (!this.#flavour.dates || this.#inChild || this.chance(0.2)) return {};
+    return { date: this.chance(0.15) ? -this.ms() : this.ms() + this.pick([0, 0, 1_000]) };
+  }
+
   laps(): { laps?: number } {
     return this.uses("again") ? { laps: this.pick([2, 2, 3]) } : {};
   }
@@ -153,6 +161,7 @@ class Generator {
     const kinds = [
       ...(["step", "step", "step", "step", "step", "run", "run", "sleep", "sleep"] as const),
       ...(["sleep", "wait", "wait", "wait", "map", "chained", "canvas", "child"] as const),
+      ...(this.#flavour.dates ? (["sleep", "sleep", "wait", "wait", "wait", "wait"] as const) : []),
     ].filter((kind) => {
       if (kind === "wait" && (this.#inChild || !this.#flavour.timed)) return false;
       return !without.includes(kind) && (kind !== "child" || depth > 0);
@@ -176,11 +185,17 @@ class Generator {
         return { ...base, kind, work, options: this.tryOptions(work), ...this.undo(id) };
       }
       case "sleep":
-        return { ...base, kind, ms: this.ms() };
+        return { ...base, kind, ms: this.ms(), ...this.date() };
       case "wait": {
         this.waits += 1;
         const timeout = this.chance(0.65) && { timeout: this.ms() };
-        return { ...base, kind, signal: this.pick(["yes", ...SIGNALS]), ...timeout };
+        return {
+          ...base,
+          kind,
+          signal: this.pick(["yes", ...SIGNALS]),
+          ...timeout,
+          ...this.date(),
+        };
       }
       case "chained":
         return { ...base, kind, works: works(2, 3), ...this.undo(id) };

@@ -38,6 +38,8 @@ export interface Host {
   again(input: ChildInput): unknown;
   round(): number;
   now(): number;
+  /** The date so many milliseconds after the workflow's creation. */
+  dateAt(ms: number): Date;
   /** Called when a try of this work begins, even if it only snoozes. */
   begins?(id: string): void;
   /** Waits. If it `heeds` the signal of its try, it rejects when that aborts. */
@@ -343,9 +345,10 @@ class Call {
         return ctx.map(tasks.job, inputs, { as, ...leaf.options });
       }
       case "sleep":
-        return ctx.sleep(as, leaf.ms);
+        return ctx.sleep(as, leaf.date === undefined ? leaf.ms : host.dateAt(leaf.date));
       case "wait": {
-        const timeout = leaf.timeout !== undefined && { timeout: leaf.timeout };
+        const time = leaf.date === undefined ? leaf.timeout : host.dateAt(leaf.date);
+        const timeout = time !== undefined && { timeout: time };
         return ctx.waitFor({ name: leaf.signal }, { as, ...timeout });
       }
     }

@@ -157,7 +157,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 2,
     bug: "a deadline starts anew in a replay",
-    edits: [edit(WAIT, "keepsDeadline ? record.until : getDeadline();", "getDeadline();")],
+    edits: [edit(WAIT, "this.#deadline = record.until;", "this.#deadline = getDeadline()?.until;")],
     shownBy: { mode: "stop", seeds: [1, 7, 20] },
   },
   {
@@ -188,6 +188,18 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       program: TASK_JUST_BEFORE_SLEEP,
       setting: { awake: 0, downtime: { from: 50, until: 1_000 } },
     },
+  },
+  {
+    rule: 3,
+    bug: "a date that has passed goes after the events that are stored already",
+    edits: [edit(WAIT, "if (this.#isDate) return", "if (false) return")],
+    shownBy: { mode: "dates", seeds: [3, 52, 105] },
+  },
+  {
+    rule: 3,
+    bug: "a date from before the task's creation overtakes stored events",
+    edits: [edit(WAIT, " && deadline.until >= host.spec.createdAt", "")],
+    shownBy: { mode: "dates", seeds: [4, 15, 51] },
   },
   {
     rule: 4,

@@ -53,9 +53,12 @@ export function allowedEvents(steps: readonly Step[], mail: Mailbox): Event[] {
     event === first || (first && isTimer(first) && event.at === first.at);
   const sharesCommit = ({ order, letter }: Event) =>
     !letter && !stored?.letter && order === stored?.order;
+  // A date from before the task's creation overtakes no stored event, but may overtake timers.
+  const isOldDate = ({ step, stamp }: Event) =>
+    (step.fact.due ?? 0) < 0 && stamp < (stored?.stamp ?? Number.POSITIVE_INFINITY);
   const isAllowed = (event: Event) =>
     isTimer(event)
-      ? isOnTime(event)
+      ? isOnTime(event) || isOldDate(event)
       : (event === stored || sharesCommit(event)) && isOnTime(stored as Event);
   // What an earlier run has received may still count as history, which comes first.
   const old = events.find(({ step, letter }) => step.fact.wasDelivered && !letter);

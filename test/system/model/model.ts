@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { keyOfStep } from "../../../src/task/steps/step-names.ts";
-import { type Ctx, type Ending, names, type StepOptions, type Try } from "./api.ts";
+import { type Ctx, type Ending, names, type StepOptions, type Time, type Try } from "./api.ts";
 import { passedSteps } from "./bad-deploy.ts";
 import { allowedEvents, type Event, nextInHistory } from "./model-events.ts";
 import { Mailbox } from "./model-mail.ts";
@@ -401,7 +401,8 @@ export class Workflow {
     fact.position ??= this.#sim.stamp();
     if (step.kind === "race") this.#races.notePosition(step, fact.position);
     this.#last = fact.position;
-    this.#now = Math.max(this.#now, fact.at ?? 0);
+    // A date that had passed at its request moves the time to that request.
+    this.#now = Math.max(this.#now, fact.at ?? 0, fact.letter ? 0 : (fact.since ?? 0));
     const before =
       step.kind === "race" ? this.#reaction : step.kind === "cleanup" ? fact.after : [];
     this.#reaction = [...before, ...failuresIn(errorOf(fact))];
@@ -555,16 +556,22 @@ export class Workflow {
   }
 
   /** Rule 2: a deadline counts from the first request. */
-  #timer(step: Step, ms: number): void {
+  #timer(step: Step, time: Time): void {
     const { agenda } = this.#sim;
-    // If its worker leaves before the deadline is stored, it counts from the replay.
-    const stored = agenda.find(`deadline ${step.fact.path}`, { needsWorker: true })?.due ?? 0;
-    step.fact.due ??= Math.min(Math.max(stored - ms, agenda.now), agenda.now + agenda.delay) + ms;
-    const { due } = step.fact;
+    const { fact } = step;
+    if (time instanceof Date) {
+      if (fact.due === undefined) [fact.due, fact.since] = [time.getTime(), agenda.now];
+    } else {
+      // If its worker leaves before the deadline is stored, it counts from the replay.
+      const stored = agenda.find(`deadline ${fact.path}`, { needsWorker: true })?.due ?? 0;
+      fact.due ??= Math.min(Math.max(stored - time, agenda.now), agenda.now + agenda.delay) + time;
+    }
+    // Rule 3: a date from before the workflow's creation, which is at 0, means now.
+    const due = (fact.due as number) < 0 ? (fact.since as number) : (fact.due as number);
     const ring = () => this.#record(step, { value: undefined }, due);
     if (due < agenda.now) {
       ring();
-      step.fact.stamp = this.#sim.stampAt(due);
+      fact.stamp = this.#sim.stampAt(due);
     } else step.stop.signal.addEventListener("abort", agenda.after(due - agenda.now, ring));
   }
 
@@ -599,7 +606,8 @@ export class Workflow {
       since: (name) => this.#isNew(name),
       answer: ({ name }, value, { as }) => this.#mail.answer(name, value, as, this.#isLive),
       all: (parts) => Promise.all(parts),
-      sleep: (name, ms) => this.#request("sleep", name, (step) => this.#timer(step, ms)).promise,
+      sleep: (name, time) =>
+        this.#request("sleep", name, (step) => this.#timer(step, time)).promise,
       step: (name, work, options = {}) =>
         this.#request(
           "function",

@@ -129,6 +129,7 @@ class Play {
       again: (input) => new Again(input),
       round: () => this.#round,
       now: () => agenda.now,
+      dateAt: (ms) => new Date(ms),
       snooze: (ms) => new Snooze(ms),
       promiseRace,
       promiseAll,

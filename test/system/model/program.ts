@@ -33,9 +33,14 @@ export type Leaf = { readonly id: string; readonly name: string; readonly undo?:
   | { readonly kind: "canvas"; readonly form: Canvas; readonly works: readonly Work[] }
   | { readonly kind: "child"; readonly body: Node; readonly laps?: number }
   | { readonly kind: "map"; readonly works: readonly Work[]; options: Omit<MapOptions, "as"> }
-  | { readonly kind: "sleep"; readonly ms: number }
-  | { readonly kind: "wait"; readonly signal: string; readonly timeout?: number }
+  | ({ readonly kind: "sleep"; readonly ms: number } & Dated)
+  | ({ readonly kind: "wait"; readonly signal: string; readonly timeout?: number } & Dated)
 );
+
+/** A sleep or wait with a `date` ends then instead, in ms since the workflow's creation. */
+export interface Dated {
+  readonly date?: number;
+}
 
 export type Canvas = "chain" | "group" | "chord";
 

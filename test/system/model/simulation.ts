@@ -43,6 +43,8 @@ export interface Fact {
   resultStamp?: number;
   undoing?: Promise<Outcome> | undefined;
   undone?: Outcome | undefined;
+  /** For a sleep or wait until a date: when it was requested. */
+  since?: number;
   /** The signal that a wait has received. */
   letter?: Letter;
   outcome?: Outcome | undefined;
