@@ -1,3 +1,4 @@
+import { EPOCH_MS } from "../engine/life-clock.ts";
 import { NO_FAULTS } from "../network/faults.ts";
 import { at, CANCEL, enqueue } from "../sagas/define-sagas.ts";
 import { type SagaPart, strict } from "../sagas/program.ts";
@@ -306,6 +307,44 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
         { at: 1_500, act: { kind: "update", id: "g", change: { priority: 6 } } },
         at(2_500, CANCEL, "end", { kind: "retry" }),
       ],
+    }),
+  },
+  {
+    name: "a late worker moves a date",
+    bug: "A wait that begins after its date gets the signals that were sent in between.",
+    source: "etask 0.11.0",
+    edits: [
+      {
+        file: "src/worker/steps/kinds/wait.ts",
+        find: "if (this.#isDate) return",
+        replace: "if (false) return",
+      },
+    ],
+    caughtBy: ["signals"],
+    when: "No fault: a signal is sent after a date, and the first worker starts after that.",
+    plan: definePlan({
+      cast: [beat("beat"), worker("worker", { from: 4_000 })],
+      steps: [
+        { at: 500, act: flow(1, [all({ kind: "signal", ms: 0, date: EPOCH_MS + 2_000 })]) },
+        { at: 3_000, act: { kind: "signal", id: "t1" } },
+      ],
+    }),
+  },
+  {
+    name: "a date is due at once",
+    bug: "A sleep until a date ends before that date.",
+    source: "considered during development",
+    edits: [
+      {
+        file: "src/worker/steps/kinds/deadline.ts",
+        find: "return { until, isDate: true };",
+        replace: "return { until: now, isDate: true };",
+      },
+    ],
+    caughtBy: ["time"],
+    when: "No fault: a workflow sleeps until a date.",
+    plan: definePlan({
+      steps: [{ at: 500, act: flow(1, [all({ kind: "sleep", ms: 0, date: EPOCH_MS + 3_000 })]) }],
     }),
   },
 ];

@@ -183,8 +183,10 @@ export interface Step extends Span {
   readonly name: string;
   /** The task's idempotency key, which is new for another input and in each round of `again`. */
   readonly round: string;
-  /** The time of a sleep, or the timeout of a wait. */
+  /** The time of a sleep, or the timeout of a wait, if that is a duration. */
   readonly ms: number | undefined;
+  /** When it is due, if it is a date. */
+  readonly date: number | undefined;
   readonly hasUndo: boolean;
   readonly undoIfUnsure: boolean;
   readonly retry: Pick<Asked, "attempts" | "backoffsMs">;

@@ -50,6 +50,7 @@ export const RULES = {
     "edge-cases/workflows.md",
     "The signal counts, even if a worker sees it only after the timeout",
   ],
+  "signals: date": ["guides/workflows.md", "A date comes before everything that happens after it"],
   "watches: changes": ["reliability.md", "every change arrives once, in order"],
   "watches: end": ["reliability.md", "Watches and `result()` miss nothing"],
   "ticks: task": ["reliability.md", "Each run of a schedule creates one task"],

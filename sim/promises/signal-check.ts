@@ -1,6 +1,6 @@
-/** A signal arrives once, and in the order in which it was stored. */
+/** A signal arrives once, in the order in which it was stored, and after any earlier date. */
 import { callsOf, effectOf, wasCalled } from "./calls.ts";
-import { clockExcuse } from "./faults.ts";
+import { clockExcuse, ROUNDING_MS } from "./faults.ts";
 import type { Call, Journal, Step, Task } from "./journal.ts";
 import { overlaps, timeText } from "./spans.ts";
 import { firstEndOf } from "./tasks.ts";
@@ -27,6 +27,7 @@ export function checkSignals(journal: Journal, verdicts: Verdicts): void {
     const sent = calls.filter(({ subject }) => subject === task.id);
     checkOnce(journal, task, waits, sent, verdicts);
     checkArrival(journal, task, waits, sent, verdicts);
+    checkDates(journal, task, waits, sent, verdicts);
   }
 }
 
@@ -75,7 +76,7 @@ function checkArrival(
     if (earlier.some((other) => !other.ended)) continue;
     if (ended.result === "undefined" && mayHaveLostRace(ended)) continue;
     const source = sent.find(({ options }) => options.value === ended.result);
-    const closesAt = source?.from ?? first.from + (first.ms ?? 0);
+    const closesAt = source?.from ?? first.date ?? first.from + (first.ms ?? 0);
     const life = { from: task.from, until: ended.until };
     for (const call of accepted.filter(({ until }) => until < closesAt)) {
       if (!overlaps(effectOf(journal, call), life)) continue;
@@ -86,6 +87,34 @@ function checkArrival(
         (!source && clockExcuse(journal, life, closesAt - call.until)) ||
           (wasCalled(journal, task, CHANGES, life) && "manual change"),
       ]);
+    }
+  }
+}
+
+/** No wait gets a signal from after its own date, or after that of another open sleep or wait. */
+function checkDates(
+  journal: Journal,
+  task: Task,
+  waits: readonly SignalWait[],
+  sent: readonly Call[],
+  verdicts: Verdicts,
+): void {
+  for (const ended of waits.flatMap(({ ended }) => ended ?? [])) {
+    const life = { from: task.order?.call.from ?? task.from, until: ended.until };
+    const isOpen = (step: Step) =>
+      step === ended || (step.from <= ended.from && step.until > ended.until);
+    for (const { name, date } of ended.run.steps.filter(isOpen)) {
+      // A date from before the task's creation means now.
+      if (date === undefined || date < task.from) continue;
+      const late = sent.filter(({ from }) => date + ROUNDING_MS < from && from <= ended.until);
+      for (const { from, options } of late) {
+        verdicts.expect("signals: date", task.id, options.value !== ended.result, () => [
+          `its wait ${ended.name} has got the signal ${ended.result} of ${timeText(from)}, ` +
+            `although ${name} was due at ${timeText(date)}`,
+          clockExcuse(journal, life, Math.min(from - date, date - task.from)) ||
+            (wasCalled(journal, task, CHANGES, life) && "manual change"),
+        ]);
+      }
     }
   }
 }

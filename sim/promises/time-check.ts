@@ -40,6 +40,7 @@ class TaskTimes {
       this.#checkTimeout(attempt);
     }
     this.#checkSleeps();
+    this.#checkDates();
   }
 
   /** An edit or a retry gives the task a new time, and a manual take ignores it. */
@@ -129,6 +130,12 @@ class TaskTimes {
       const [first] = steps.toSorted(byStart);
       const ended = steps.find(({ result }) => result === "undefined");
       if (first?.ms && ended) this.#notBefore("time: sleep", ended.until, first.from + first.ms);
+    }
+  }
+
+  #checkDates(): void {
+    for (const { date, result, until } of this.#task.runs.flatMap(({ steps }) => steps)) {
+      if (date !== undefined && result === "undefined") this.#notBefore("time: sleep", until, date);
     }
   }
 

@@ -120,13 +120,15 @@ function request(recording: Recording, kind: Step["kind"], original: Method, arg
   const options = Object(args[OPTIONS_AT[kind]]);
   const name = options.as ?? Object(first).name ?? first;
   const repeats = run.steps.filter((each) => each.name.split("#")[0] === name).length;
+  const time = kind === "sleep" ? second : kind === "waitFor" ? options.timeout : undefined;
   const step: Step = {
     ...witness.recorder.open(),
     run,
     kind,
     name: repeats > 0 ? `${name}#${repeats}` : name,
     round: run.steps[0]?.round ?? ctx.idempotencyKey,
-    ms: kind === "sleep" ? msOf(second) : kind === "waitFor" ? msOf(options.timeout) : undefined,
+    ms: msOf(time),
+    date: time instanceof Date ? time.getTime() - witness.recorder.journal.epochMs : undefined,
     hasUndo: options.undo !== undefined,
     undoIfUnsure: options.undoIfUnsure === true,
     // Under `atMostOnce`, a step does not inherit the policy of its workflow.

@@ -34,7 +34,8 @@ type PartKind =
   | { readonly kind: "many"; readonly count: number; readonly moves: readonly Move[] }
   /** Tasks that get the result of the one before; "fork": two of them in parallel. */
   | { readonly kind: "chain" | "fork"; readonly moves: readonly Move[] }
-  | { readonly kind: "sleep" | "signal"; readonly ms: number }
+  /** With a `date`, in wall time, it ends then instead of after `ms`. */
+  | { readonly kind: "sleep" | "signal"; readonly ms: number; readonly date?: number }
   | { readonly kind: "flow"; readonly stages: readonly Stage[] };
 
 /** The input of the task in {@link defineFlows}. */
@@ -310,9 +311,9 @@ function askFor(
     case "flow":
       return ctx.run(flow, { ...given([]), stages: part.stages }, { as, queue });
     case "sleep":
-      return ctx.sleep(as, part.ms);
+      return ctx.sleep(as, timeOf(part));
     case "signal":
-      return ctx.waitFor(go, { as, timeout: part.ms });
+      return ctx.waitFor(go, { as, timeout: timeOf(part) });
     case "function": {
       const [move] = part.moves;
       const work = async () => {
@@ -325,6 +326,10 @@ function askFor(
       return ctx.step(as, work, { undo: () => {}, undoIfUnsure: true });
     }
   }
+}
+
+function timeOf({ ms, date }: Part & { kind: "sleep" | "signal" }): number | Date {
+  return date === undefined ? ms : new Date(date);
 }
 
 /** A row of a query: its index, the number of rows, and when the query ran. */

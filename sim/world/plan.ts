@@ -9,6 +9,7 @@ import { restoresOf } from "../restores/plan.ts";
 import { hasSagas, withSagas } from "../sagas/plan-sagas.ts";
 import { planAct, planSchedule, type Uses } from "./acts.ts";
 import { withBacklog } from "./backlog.ts";
+import { withDates } from "./dates.ts";
 import { fewMeans } from "./flows.ts";
 import { withHabits, withShortPauses } from "./habits.ts";
 import { withByName, withLimits, withSinglePermit } from "./limits.ts";
@@ -86,7 +87,7 @@ export function planOf(seed: number): Plan {
   const mixed = { ...plan, steps: withAtMostOnce(chanceFor(seed, "once"), steps, onceShare) };
   const backlogs = isAimed && !hasSagas(plan) ? 1 : BACKLOGS_WITH_FAULTS;
   const hasBacklog = calm || (!isFocused && chance.happens(backlogs));
-  const whole = hasBacklog ? withBacklog(mixed, { hasFaults: !calm }) : mixed;
+  const whole = withDates(hasBacklog ? withBacklog(mixed, { hasFaults: !calm }) : mixed);
   return isAimed ? withAim(whole) : whole;
 }
 
