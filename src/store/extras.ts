@@ -36,6 +36,20 @@ export interface Extras {
 /** The extras for the part in which an operation takes effect on the task `id`. */
 export type ExtrasFor = (id: string) => Extras | undefined;
 
+/** Makes one set of two. Neither may answer `"drop"`. */
+export function joinExtras(first: Extras | undefined, second: Extras): Extras {
+  if (!first) return second;
+  const count = first.guards.length;
+  return {
+    guards: [...first.guards, ...second.guards],
+    writes: [...first.writes, ...second.writes],
+    settle: (outcome) => {
+      first.settle({ ...outcome, found: outcome.found.slice(0, count) });
+      second.settle({ ...outcome, found: outcome.found.slice(count) });
+    },
+  };
+}
+
 /**
  * Commits parts with up to two sets of extras, and returns the results of the parts alone.
  *

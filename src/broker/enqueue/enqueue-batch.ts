@@ -5,7 +5,8 @@
  * Most tasks are sent together, each as one part of a bulk commit. A part is refused if its id or
  * its claim (the key of `unique`, `throttle` or `debounce`) is taken. The call then joins the
  * existing task. Tasks for which that needs more work are sent one by one afterwards, and so are
- * all but the first with each claim. An id that occurs twice in the batch is sent once.
+ * all but the first with each claim, and those with an idempotency record. An id that occurs twice
+ * in the batch is sent once.
  */
 
 import { KeyedMutex } from "../../base/async/keyed-mutex.ts";
@@ -136,6 +137,7 @@ export class EnqueueBatch {
   /** Sends, in bulk, the unconfirmed tasks that have no claim or are the first with theirs. */
   async #sendTogether(store: BoundedStore, extras: EnqueueExtras): Promise<EnqueueFailure> {
     const toSend = this.#unconfirmed().filter((index) => {
+      if (this.#encoded(index).once !== undefined) return false;
       const claim = claimOf(this.#spec(index));
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
     });

@@ -45,7 +45,7 @@ export async function enqueueClaimed(
   store: Store,
   clock: Clock,
   encoded: EncodedSpec,
-  { requestDeletion, layoutCheck, isAdmitted }: EnqueueExtras,
+  { withEffect, layoutCheck, isAdmitted }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { spec, bytes } = encoded;
   /** The claim that the next try overwrites. The first try expects none. */
@@ -57,7 +57,7 @@ export async function enqueueClaimed(
       spec.replace && expectedClaim
         ? await replacePart(store, encoded, expectedClaim, clock.now(), isAdmitted)
         : enqueuePart(spec, bytes, { staleClaim: expectedRevision, isAdmitted });
-    const [result] = await commitWith(store, [part], requestDeletion?.(spec.id), layoutCheck());
+    const [result] = await commitWith(store, [part], withEffect?.(spec.id), layoutCheck());
     const { applied, revision, reads, resent = false } = ownResult(part, result as PartResult);
     wasResent ||= resent;
     if (applied) return { id: spec.id, revision, created: true };
@@ -79,7 +79,7 @@ export async function enqueueClaimed(
       return AGAIN;
     }
     const joined =
-      claim && (await joinHolder(store, clock.now(), encoded, claim, revision, requestDeletion));
+      claim && (await joinHolder(store, clock.now(), encoded, claim, revision, withEffect));
     if (joined) return joined;
     expectedClaim = claim;
     return AGAIN;

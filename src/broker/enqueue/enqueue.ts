@@ -44,8 +44,11 @@ export type BeginNew = (
 
 /** Further guards and writes that the producer adds to the commits of an enqueue. */
 export interface EnqueueExtras {
-  /** Deletes a call that an SQL transaction has stored, in the part that carries it out. */
-  readonly requestDeletion?: ExtrasFor;
+  /**
+   * Added to the part in which the call takes effect: the deletion of a call that an SQL
+   * transaction has stored, or the call's idempotency record.
+   */
+  readonly withEffect?: ExtrasFor;
   /** Added only to a part that creates a task: the check that the store's format is supported. */
   readonly layoutCheck: () => Extras | undefined;
   /** A nearly full store accepts the tasks, as a part of work in progress. */

@@ -102,7 +102,7 @@ export async function signalOrStart(
   clock: Clock,
   spec: SpecRecord,
   signal: SentSignal,
-  { requestDeletion, layoutCheck, isAdmitted = false }: EnqueueExtras,
+  { withEffect, layoutCheck, isAdmitted = false }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { id } = spec;
   const sentKey = keyOfSent(id, signal);
@@ -140,7 +140,7 @@ export async function signalOrStart(
       witness: sentKey,
     };
     requireFits(id, part, limitsOf(store));
-    const deletion = requestDeletion?.(id);
+    const deletion = withEffect?.(id);
     const [result] = await commitWith(store, [part], deletion, task ? undefined : layoutCheck());
     if (result?.applied) {
       if (task && created) publish("etask:task:restarted", { id, name: spec.name, by: "caller" });

@@ -35,6 +35,8 @@ export interface EnqueueRequest {
   readonly allowPlain?: true;
   /** @internal Its `id` was generated for the call, and so counts as none that a user chose. */
   readonly hasGeneratedId?: true;
+  /** @internal A digest that names the call. For four days, a repeat of it does nothing. */
+  readonly once?: string | undefined;
   /** The caller's transaction, as it was given. */
   readonly tx?: unknown;
   /** The signal of `signalOrStart`. */

@@ -22,6 +22,11 @@ export function claimKey(kind: ClaimKind, name: string, key: string): string {
   return `${PREFIX[kind]}${name}/${key}`;
 }
 
+/** `throttle/etask.once/{once}`: says that a call has taken effect; see `idempotency-record.ts`. */
+export function idempotencyRecordKey(once: string): string {
+  return claimKey("throttle", "etask.once", once);
+}
+
 /**
  * `replaced/{name}/{key}#{id}`: marks that task `id` held this `unique` claim until
  * `unique.replace` cancelled it, and may still have done its work.
