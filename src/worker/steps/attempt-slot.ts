@@ -104,9 +104,9 @@ export class AttemptSlot implements HostSlot {
     return stopListening();
   }
 
-  resume(): Promise<boolean> | undefined {
+  resume(isByTimer: boolean): Promise<boolean> | undefined {
     this.#updateDisplay(undefined);
-    return this.#endRest && this.#regainSlot();
+    return this.#endRest && this.#regainSlot(isByTimer);
   }
 
   beforeSleep(): Promise<{ readonly share?: number }> {
@@ -125,10 +125,10 @@ export class AttemptSlot implements HostSlot {
     this.#endRest?.();
   }
 
-  async #regainSlot(): Promise<boolean> {
+  async #regainSlot(isByTimer: boolean): Promise<boolean> {
     // A paused queue stops a handler in memory, just as it would stop its replay (engine rule 1).
     if (this.#deps.settings.of(this.#run.attempt.position.queue).record.paused) return false;
-    const hasSlot = (await this.#run.slot?.regain()) ?? true;
+    const hasSlot = (await this.#run.slot?.regain(isByTimer)) ?? true;
     if (hasSlot) this.#endRest?.();
     return hasSlot;
   }

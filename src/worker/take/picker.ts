@@ -17,7 +17,12 @@ import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
-import { idlePrefix, isIdleOrder, priorityTextIn } from "../../task/keys/ready-keys.ts";
+import {
+  idlePrefix,
+  isIdleOrder,
+  priorityTextIn,
+  priorityTextOf,
+} from "../../task/keys/ready-keys.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
 import { freeSlotsIn, isStrict, obstacleTo, type StartDeps, waitsForSpace } from "./may-start.ts";
@@ -98,6 +103,21 @@ export class Picker {
       const { ordinaryCount, knownBefore } = window;
       const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
       return (isRead && ordinaryCount === 0) || freeSlotsIn(queue, this.#deps) <= 0;
+    });
+  }
+
+  /**
+   * Whether a task that is more urgent than `level` lacks only a slot: one of the worker, or one
+   * under the `concurrency` of `queue`.
+   */
+  lacksSlotAbove(level: string, queue: string): boolean {
+    const { batches, slots } = this.#deps;
+    return this.#sources().some(({ window }) => {
+      window.claimAbove?.(level);
+      const { head } = window;
+      if (!head || priorityTextOf(head.position) >= level) return false;
+      const code = obstacleTo(head, this.#deps, batches.newTally(slots.free))?.code;
+      return code === "places-taken" || (code === "queue-limit" && head.position.queue === queue);
     });
   }
 

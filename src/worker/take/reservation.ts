@@ -28,20 +28,20 @@ import { outside } from "../../base/events/outside.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { mustBeginInTime, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import { priorityTextOf } from "../../task/keys/ready-keys.ts";
 import type { Paid } from "../../task/records/budget-record.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import type { Probation } from "./probation.ts";
 import type { ReturningTasks } from "./returning-tasks.ts";
-import { ownSlot, type SlotHandle, sharedSlot } from "./slot-handle.ts";
-import type { Slots, SlotWaiter } from "./slots.ts";
+import { ownSlot, type SlotDeps, type SlotHandle, sharedSlot } from "./slot-handle.ts";
+import type { SlotWaiter } from "./slots.ts";
 import type { TaskBatch } from "./task-batch.ts";
 import type { TaskBatches } from "./task-batches.ts";
 
 /** Dependencies of a {@link Reservation}. */
-export interface ReservationDeps {
+export interface ReservationDeps extends SlotDeps {
   readonly runtime: Runtime;
-  readonly slots: Slots;
   readonly batches: TaskBatches;
   readonly permits: PermitView;
   readonly probation: Probation;
@@ -99,6 +99,10 @@ export class Reservation implements SlotWaiter {
     this.#rateLimitTimes = { marginMs, pickedAt, takenAt: pickedAt };
   }
 
+  get level(): string {
+    return priorityTextOf(this.entry.position);
+  }
+
   /** Whether the take is under way, so it is not yet known whether this worker gets the task. */
   get isTaking(): boolean {
     return this.#stage === "taking";
@@ -139,7 +143,7 @@ export class Reservation implements SlotWaiter {
     const batch = this.#batch;
     batch?.enter(id);
     const onLeave = () => this.#onLeftSlot();
-    const slot = batch ? sharedSlot(batch, id, onLeave) : ownSlot(slots, position.queue, onLeave);
+    const slot = batch ? sharedSlot(batch, id, onLeave) : ownSlot(this.#deps, position, onLeave);
     // This method is called in the async context of whichever task or caller freed or filled the
     // slot. `outside` keeps the handler from inheriting that context.
     outside(() => run(attempt, slot, this)).finally(() => {

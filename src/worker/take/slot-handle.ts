@@ -1,3 +1,4 @@
+import { priorityTextOf, type ReadyPosition } from "../../task/keys/ready-keys.ts";
 import type { Slots } from "./slots.ts";
 import type { TaskBatch } from "./task-batch.ts";
 
@@ -14,9 +15,10 @@ export interface SlotHandle {
   lend(): void;
   /**
    * Called before a handler continues after {@link lend}. Resolves to whether it has a slot again;
-   * `false` if none became free in time.
+   * `false` if none became free in time. If only a timer has ended its wait (`isByTimer`), also
+   * `false` if a task of a higher priority needs the slot.
    */
-  regain(): Promise<boolean>;
+  regain(isByTimer?: boolean): Promise<boolean>;
   /** Marks the slot as hanging: the attempt is over, but its handler still runs in the slot. */
   hang(): void;
 }
@@ -36,8 +38,17 @@ export function sharedSlot(batch: TaskBatch, id: string, onLeave: () => void): S
   return { batch, leave, lend: () => {}, regain: async () => true, hang: () => batch.hang() };
 }
 
+/** What the slot of a handler needs of its worker. */
+export interface SlotDeps {
+  readonly slots: Slots;
+  /** Whether a task of a higher priority would wait if the one at `position` got a slot back. */
+  isOutranked(position: ReadyPosition): boolean;
+}
+
 /** A slot that the handler has alone. `onLeave` is called once, when the handler leaves it. */
-export function ownSlot(slots: Slots, queue: string, onLeave: () => void): SlotHandle {
+export function ownSlot(deps: SlotDeps, position: ReadyPosition, onLeave: () => void): SlotHandle {
+  const { slots } = deps;
+  const { queue } = position;
   let isLent = false;
   let isOver = false;
   // Set while the slot counts as hanging; ends that.
@@ -60,9 +71,10 @@ export function ownSlot(slots: Slots, queue: string, onLeave: () => void): SlotH
     hang: () => {
       if (!isLent && !isOver) endHanging ??= slots.hang();
     },
-    regain: async () => {
+    regain: async (isByTimer) => {
       if (!isLent || isOver) return !isOver;
-      if (!(await slots.regain(queue))) return false;
+      const mustYield = isByTimer ? () => deps.isOutranked(position) : undefined;
+      if (!(await slots.regain(queue, priorityTextOf(position), mustYield))) return false;
       // If the handler has ended during the wait, the slot is freed again at once.
       if (isOver) slots.vacate(queue);
       else isLent = false;

@@ -13,7 +13,7 @@ function setup(capacity: number) {
   const take = (...ids: string[]) => {
     for (const id of ids) {
       slots.occupy("q");
-      slots.assign({ gotSlot: () => begun.push(id), missedSlot: () => back.push(id) });
+      slots.assign({ level: "4", gotSlot: () => begun.push(id), missedSlot: () => back.push(id) });
     }
   };
   return { slots, clock, take, begun, back, rings: () => rings };
@@ -107,7 +107,7 @@ test("slots: the only slot gives back all, and takes none until they have return
   expect(back).toEqual(["b", "c"]);
   slots.handlerEnded("q");
   slots.recorded();
-  slots.assign({ gotSlot: () => begun.push("d"), missedSlot: () => back.push("d") });
+  slots.assign({ level: "4", gotSlot: () => begun.push("d"), missedSlot: () => back.push("d") });
   expect(back).toEqual(["b", "c", "d"]);
   for (const _ of back) {
     expect(slots.isGivingBack).toBe(true);

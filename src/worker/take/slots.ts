@@ -34,10 +34,19 @@ const REGAIN_MS_MAX = 1_000;
 
 /** A taken task that waits for a slot. Exactly one of its methods is called. */
 export interface SlotWaiter {
+  /** Its priority; a smaller level is more urgent (`taking-source.ts`). */
+  readonly level: string;
   /** It has a slot: its handler should run. */
   gotSlot(): void;
   /** It got no slot in time, and should be given back to its queue. */
   missedSlot(): void;
+}
+
+/** A handler that has vacated its slot, and waits for one to continue. */
+interface Returning {
+  readonly level: string;
+  /** It takes the free slot, or stops waiting and leaves it to a more urgent task. */
+  offerSlot(): void;
 }
 
 /** The slots of one worker. */
@@ -48,8 +57,8 @@ export class Slots {
   readonly #onChange: () => void;
   readonly #ahead: TakeAhead;
   readonly #waiting: { readonly waiter: SlotWaiter; readonly since: number }[] = [];
-  /** Handlers that have vacated their slot, and wait for one to continue. */
-  readonly #returning = new Set<() => void>();
+  /** By priority, and then in the order in which they began to wait. */
+  readonly #returning: Returning[] = [];
   #cancelTimer: CancelTimer | undefined;
   #capacity: number;
   /** Tasks that are being taken, wait for a slot or have one, by queue and in total. */
@@ -196,24 +205,33 @@ export class Slots {
 
   /**
    * Gets a slot back after {@link vacate}, ahead of tasks that have not started. Resolves to
-   * `false` if none became free within {@link REGAIN_MS_MAX}.
+   * `false` if none became free within {@link REGAIN_MS_MAX}, or if `mustYield` says so by then.
    */
-  regain(queue: string): Promise<boolean> {
+  regain(queue: string, level: string, mustYield?: () => boolean): Promise<boolean> {
     this.#incrementUsed(queue);
     return new Promise((resolve) => {
-      const returning = () => {
+      const offerSlot = () => {
         cancel();
-        this.#countRunning();
-        resolve(true);
+        const takesSlot = !mustYield?.();
+        if (takesSlot) this.#countRunning();
+        else this.#decrementUsed(queue);
+        resolve(takesSlot);
       };
+      const returning = { level, offerSlot };
       const cancel = this.#clock.after(REGAIN_MS_MAX, () => {
-        this.#returning.delete(returning);
+        this.#returning.splice(this.#returning.indexOf(returning), 1);
         this.release(queue);
         resolve(false);
       });
-      this.#returning.add(returning);
+      const ahead = this.#returning.findLastIndex((other) => other.level <= level);
+      this.#returning.splice(ahead + 1, 0, returning);
       this.#assignWaiting();
     });
+  }
+
+  /** Whether a taken task that is more urgent than this level waits for a slot. */
+  hasWaiterAbove(level: string): boolean {
+    return this.#waiting.some(({ waiter }) => waiter.level < level);
   }
 
   /** The number of tasks whose handlers have ended and whose outcomes are not stored yet. */
@@ -282,17 +300,16 @@ export class Slots {
 
   #onSlotFreed(): void {
     this.#assignWaiting();
-    if (this.#used === this.#running + this.#returning.size) this.#isGivingBack = false;
+    if (this.#used === this.#running + this.#returning.length) this.#isGivingBack = false;
     this.#onChange();
   }
 
   /** Gives free slots first to handlers that want theirs back, then to tasks that were taken. */
   #assignWaiting(): void {
     while (this.#running < this.#capacity) {
-      const returning = this.#returning.size > 0 && this.#returning.values().next().value;
+      const returning = this.#returning.shift();
       if (returning) {
-        this.#returning.delete(returning);
-        returning();
+        returning.offerSlot();
         continue;
       }
       const next = this.#waiting.shift();
