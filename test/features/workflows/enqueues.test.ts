@@ -22,6 +22,8 @@ import { stepKey } from "../../../src/task/keys/step-keys.ts";
 import { HISTORY_NOTES_KEY } from "../../../src/task/steps/step-record.ts";
 import { createVirtualClock, testApp } from "../../../src/testing/index.ts";
 import { noteEvents } from "../../support/events.ts";
+import { startMortalWorker } from "../../support/mortal-worker.ts";
+import { createWorld } from "../../support/world.ts";
 
 type Handler = (ctx: TaskContext, input: number) => Promise<unknown>;
 
@@ -238,6 +240,70 @@ describe("an equal call enqueues once", () => {
   });
 });
 
+describe("a kill repeats no call", () => {
+  const child = defineTask({ name: "child", run: (_: unknown) => {} });
+
+  /** Kills the worker in a step that follows `run`, and returns the mails that are ever sent. */
+  async function killAfter(run: (ctx: TaskContext) => Promise<unknown>): Promise<string[]> {
+    sent.length = 0;
+    await using world = createWorld();
+    let tries = 0;
+    const flow = defineTask({
+      name: "flow",
+      async run(_: undefined, ctx) {
+        await run(ctx);
+        await ctx.step("last", () => (tries++ === 0 ? world.clock.sleep(60_000) : undefined));
+      },
+    });
+    const tasks = [flow, mail, child];
+    const mortal = await startMortalWorker(world, tasks, { awake: "5s", drain: 0 });
+    await world.drive(flow.delay(undefined, { id: "w" }));
+    await world.until(() => tries === 1);
+    await world.clock.advance(100);
+    await mortal.kill();
+    const app = await world.app(tasks.map((task) => task.derive({})));
+    await world.drive(app.createWorker().start());
+    await world.drive(app.tasks.handle("w").result());
+    await world.clock.advance("1m");
+    expect(tries).toBe(2);
+    return sent;
+  }
+
+  test.each<[string, (ctx: TaskContext) => Promise<unknown>]>([
+    ["a function", (ctx) => ctx.step("next", () => {})],
+    ["a sleep in memory", (ctx) => ctx.sleep("next", 100)],
+    ["a child task", (ctx) => ctx.run(child, 1)],
+    ["two child tasks", (ctx) => ctx.all([1, 2].map((n) => ctx.run(child, n, { as: `c${n}` })))],
+    ["a map", (ctx) => ctx.map(child, [1, 2])],
+  ])("before %s", async (_, step) => {
+    const mails = await killAfter(async (ctx) => {
+      await ctx.app.tasks.enqueue("mail", "a");
+      await ctx.step("first", () => {});
+      await ctx.app.tasks.enqueue("mail", "b");
+      await step(ctx);
+    });
+    expect(mails).toEqual(["a", "b"]);
+  });
+});
+
+test.each([
+  ["in its commit", 1, 0],
+  ["ahead of it, if it is large", 700_000, 1],
+])("the notes go with the next step only: %s", async (_, length, order) => {
+  const run: Handler = async (ctx) => {
+    await mail.delay("a", { in: "1h" });
+    await ctx.step("one", () => "x".repeat(length));
+    await ctx.step("two", () => {});
+  };
+  await using s = await shop(run, { payloadBytesMax: 1_000_000 });
+  await s.startWorker();
+  const handle = await s.start();
+  expect(await s.end(handle)).toBe("succeeded: ");
+  const read = (step: string) => s.until(s.store.get(stepKey(handle.id, step)));
+  const [notes, one] = [await read(HISTORY_NOTES_KEY), await read("one")];
+  expect(Math.sign(Number(one?.modRevision) - Number(notes?.modRevision))).toBe(order);
+});
+
 describe("another call enqueues", () => {
   test.each<[string, (call: number) => unknown]>([
     ["input", (call) => mail.delay(`${call}`)],
@@ -316,6 +382,16 @@ describe("another call enqueues", () => {
     expect(result).toBe("succeeded: a,a");
   });
 
+  test("after a throw in the attempt that has stored its note with a step", async () => {
+    let count = 0;
+    const result = await play(async (ctx) => {
+      await mail.delay("a");
+      await ctx.step("one", () => {});
+      if (count++ === 0) throw new Error("Busy.");
+    });
+    expect(result).toBe("succeeded: a,a");
+  });
+
   test("in a transaction, which may be rolled back", async () => {
     const flow = defineTask({
       name: "flow",
@@ -391,6 +467,20 @@ describe("a manual retry", () => {
     await s.end(handle);
     isMended = true;
     expect(await s.end(await s.until(handle.retry(options)))).toBe(`succeeded: ${mails}`);
+  });
+
+  test("of a success that has never slept keeps the calls too", async () => {
+    await using s = await shop(async (ctx) => {
+      await mail.delay("before");
+      await ctx.step("render", () => {});
+      await mail.delay("after");
+      await ctx.step("ship", () => {});
+    });
+    await s.startWorker();
+    const handle = await s.start();
+    await s.end(handle);
+    const again = await s.until(handle.retry({ from: "render", force: true }));
+    expect(await s.end(again)).toBe("succeeded: before,after,after");
   });
 
   test("repeats a task that a catch has cancelled", async () => {

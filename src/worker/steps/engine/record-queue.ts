@@ -17,7 +17,7 @@ import type { StepsHost } from "./host.ts";
  * may change its stored format (`step-commits.ts`). That writes its state, its in-flight list, four
  * keys for its deadlines, and four permits.
  */
-const WRITES_MAX = PART_OPS_MAX - 10;
+export const WRITES_MAX: number = PART_OPS_MAX - 10;
 /** Most bytes written together; one more result of the largest size fits beside them. */
 const BYTES_MAX = 200_000;
 
