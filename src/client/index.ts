@@ -10,7 +10,6 @@
  * ```
  */
 
-import type { SCOPE_FIELDS } from "../base/values/scope-fields.ts";
 import type { StreamReader } from "../task/define/stream.ts";
 import type {
   Act,
@@ -287,7 +286,7 @@ export class DashboardClient {
     const response = await this.#send(operation, undefined, {
       method: "POST",
       headers: { "content-type": "application/json", "x-etask": "1" },
-      body: JSON.stringify(withScopesKept(input, ["tag"])),
+      body: JSON.stringify(withSelectionKept(input)),
     });
     return (await response.json()) as Result;
   }
@@ -311,19 +310,24 @@ export class DashboardClient {
   }
 }
 
-/** A copy, because the client shares no code with the server. */
-const SCOPES: typeof SCOPE_FIELDS = ["prefix", "name", "queue", "node", "agent"];
-
 /**
- * Replaces `undefined` with `null` in the fields that say whose tasks are meant. JSON would drop
- * such a field, and so select the tasks of others; `null` makes the server refuse the request. Only
- * changes of many tasks have a `filter`.
+ * Replaces `undefined` with `null` in `tag`, and in the fields of `filter`, which only changes of
+ * many tasks have. JSON would drop such a field, and so select other tasks too; `null` makes the
+ * server refuse the request.
  */
-function withScopesKept(input: unknown, scopes: readonly string[]): unknown {
-  if (typeof input !== "object" || input === null || Array.isArray(input)) return input;
-  const kept: Record<string, unknown> = { ...input };
-  for (const name of scopes) if (name in kept) kept[name] ??= null;
-  return { ...kept, filter: withScopesKept(kept.filter, ["tag", ...SCOPES]) };
+function withSelectionKept(input: unknown): unknown {
+  if (!isObject(input)) return input;
+  const kept = { ...input };
+  if ("tag" in input) kept.tag ??= null;
+  if (isObject(input.filter)) {
+    const fields = Object.entries(input.filter).map(([name, value]) => [name, value ?? null]);
+    kept.filter = Object.fromEntries(fields);
+  }
+  return kept;
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** Encodes a query for the address; a list becomes repeated parameters. */

@@ -100,10 +100,12 @@ function objectOf(fields: InputFields): object {
 }
 
 /** A `list` field takes an array or, unless its items are objects, also a single value. */
-function schemaOf({ type, help, choices, list, itemsMax, nullable, scope, fields }: Field): object {
+function schemaOf(field: Field): object {
+  const { type, help, choices, list, itemsMax, nullable, scope, mayBeEmpty, fields } = field;
+  const needsText = scope && !mayBeEmpty && type === "text" && !choices;
   const one = fields
     ? objectOf(fields)
-    : { ...SCHEMAS[type], ...(choices && { enum: choices }), ...(scope && { minLength: 1 }) };
+    : { ...SCHEMAS[type], ...(choices && { enum: choices }), ...(needsText && { minLength: 1 }) };
   const several = { type: "array", items: one, ...(itemsMax && { maxItems: itemsMax }) };
   if (list) return { description: help, ...(fields ? several : { anyOf: [one, several] }) };
   const mayBeNull = nullable && type !== "json";

@@ -1,4 +1,3 @@
-import { SCOPE_FIELDS } from "../../src/base/values/scope-fields.ts";
 import type { TaskQuery, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { meant } from "../names.ts";
@@ -54,10 +53,10 @@ function Range() {
  * that the user has left empty, which an action would refuse.
  */
 function asListed(query: TaskQuery, listedAt?: string): TaskQuery {
-  const filter = { ...query };
-  for (const field of SCOPE_FIELDS) if (!filter[field]) delete filter[field];
-  if (typeof secondary.value !== "object" || !listedAt) return filter;
-  return { ...filter, ...secondary.value.fixedRange(filter, listedAt) };
+  const tools = secondary.value;
+  const range = typeof tools === "object" && listedAt ? tools.fixedRange(query, listedAt) : {};
+  const fields = Object.entries({ ...query, ...range });
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined && value !== ""));
 }
 
 /** Lists of tasks, of one queue, of one kind, or of all; or the tasks in a group of errors. */

@@ -31,8 +31,8 @@ export interface Field {
   /** Set if `null` is a value of the field. Otherwise `null` counts as not given. */
   readonly nullable?: true;
   /**
-   * Set if the field says whose tasks are meant, as a tag does. An empty or repeated value is then
-   * refused, because dropping it would select the tasks of others too.
+   * Set for a tag, and for the filter of a bulk change. An empty or repeated value is then refused,
+   * because dropping it would select other tasks too.
    */
   readonly scope?: true;
   /** Set if a `scope` field takes the empty text, which selects everybody's tasks on purpose. */

@@ -1,6 +1,5 @@
 /** The groups of fields that several operations share. */
 
-import { SCOPE_FIELDS } from "../../base/values/scope-fields.ts";
 import { type OptionFor, optionsFor, optionsWhere } from "../../task/define/enqueue-options.ts";
 import { FAIL_REASONS } from "../../task/records/entry-records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
@@ -90,11 +89,10 @@ export const ENDED_FILTER: InputFields = {
   }),
 };
 
-/** A filter as a change of many tasks takes it, with more scopes. */
+/** A filter as a change of many tasks takes it: each field that is given needs a value. */
 export function changeFilter(filter: InputFields): InputFields {
   return {
-    ...filter,
-    ...eachWith(onlyFields(filter, SCOPE_FIELDS), { scope: true }),
+    ...eachWith(filter, { scope: true }),
     ...eachWith(onlyFields(filter, ["prefix"]), { scope: true, mayBeEmpty: true }),
   };
 }

@@ -139,7 +139,7 @@ function checkedFields(what: string, fields: InputFields, given: unknown): Opera
 /** The error for a `scope` field without a value. */
 export function emptyScope(name: string, value: unknown): InvalidOptionsError {
   return new InvalidOptionsError(
-    `${name} must not be empty; got ${shown(value)}. Pass a ${name}, or leave it out.`,
+    `${name} must not be empty; got ${shown(value)}. Pass a value, or leave it out.`,
   );
 }
 

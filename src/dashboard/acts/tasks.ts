@@ -22,7 +22,6 @@ import {
   requireText,
   shown,
 } from "../../base/values/options.ts";
-import { SCOPE_FIELDS } from "../../base/values/scope-fields.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { planRetry } from "../../broker/retry/plan.ts";
 import {
@@ -295,16 +294,17 @@ function selectionOf(filter: TaskQuery, keys: readonly string[]): OperationInput
     throw new InvalidOptionsError("filter cannot select workflows in progress: pass their ids.");
   }
   requireKnownKeys("filter", filter, keys);
+  for (const [name, value] of Object.entries(filter)) {
+    if (value === null || value === "") throw emptyScope(name, value);
+  }
   const { tab, state, ...others } = filter;
-  const ofTab = STATE_OF_TAB[requireOneOf("filter.tab", tab || "all", Object.keys(STATE_OF_TAB))];
+  const ofTab = STATE_OF_TAB[requireOneOf("filter.tab", tab ?? "all", Object.keys(STATE_OF_TAB))];
   if (ofTab && state && state !== ofTab) {
     throw new InvalidOptionsError(
       `filter.tab ${shown(tab)} and filter.state ${shown(state)} contradict each other: omit one.`,
     );
   }
   const selection = withoutEmptyFields({ ...others, state: ofTab ?? state });
-  const emptied = SCOPE_FIELDS.find((name) => name in others && !(name in selection));
-  if (emptied) throw emptyScope(emptied, others[emptied]);
   if (Object.values(selection).some((value) => value !== false)) return selection;
   throw new InvalidOptionsError(
     "filter must select tasks by tab (waiting, scheduled, running, failed), " +

@@ -1,5 +1,6 @@
 /** An action does what its request says, or nothing. */
 import { expect, test } from "vitest";
+import { TASK_FILTER } from "../../../src/app/operations/fields.ts";
 import { type Act, createClient } from "../../../src/client/index.ts";
 import type { Redact } from "../../../src/dashboard/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
@@ -130,7 +131,9 @@ test.each<[string, Redact]>([
   expect(await app.tasks.get("a")).toMatchObject({ priority: 9, input: { card: CARD } });
 });
 
-test.each(["prefix", "name", "queue"])("a filter without its %s is refused", async (field) => {
+const FIELDS = Object.keys(TASK_FILTER);
+
+test.each(FIELDS)("a filter without its %s is refused", async (field) => {
   await using shop = await serveShop();
   const { client, app } = shop;
   const before = await currentRevision(app.store);
@@ -154,7 +157,10 @@ test.each([
   ["all", ["a", "b"]],
 ] as const)("a removal with the tab %s takes the waiting tasks %j", async (tab, ids) => {
   await using shop = await serveShop();
-  const removed = await shop.client.act({ action: "remove", filter: { ...filter, tab } });
+  const removed = await shop.client.act({
+    action: "remove",
+    filter: { ...filter, ...(tab && { tab }) },
+  });
   expect(removed.ids).toEqual(ids);
 });
 

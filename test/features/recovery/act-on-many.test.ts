@@ -4,6 +4,7 @@ import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { PartResult, Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import type { ManyProgress } from "../../../src/task/query/act-on-many.ts";
+import { FILTERS } from "../../../src/task/query/filter.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
@@ -118,7 +119,7 @@ test("many: a forgotten filter does not mean all tasks", async () => {
   await using world = createWorld();
   const app = await world.app();
   await app.tasks.enqueue("t", 1);
-  for (const filter of [{}, { error: undefined }] as object[]) {
+  for (const filter of [{}, { roots: false }]) {
     await expect(app.tasks.cancelMany(filter)).rejects.toThrow('prefix: "" to select all');
     await expect(app.tasks.removeMany(filter)).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   }
@@ -183,29 +184,37 @@ test("many: a removal takes only ended tasks, unless it names other states", asy
   await tasks.enqueue("t", 1, { id: "pending" });
   await tasks.enqueue("t", 2, { id: "scheduled", in: "30d" });
   await (await tasks.enqueue("t", 3, { id: "cancelled" })).cancel();
-  const removed = await tasks.removeMany({ until: 0, state: undefined } as object);
+  const removed = await tasks.removeMany({ until: 0 });
   expect(removed).toMatchObject({ ids: ["cancelled"], skipped: 0 });
   const waiting = await tasks.removeMany({ state: ["pending", "scheduled"] });
   expect(waiting.ids).toEqual(["pending", "scheduled"]);
 });
 
-test.each(["prefix", "name", "queue", "node", "agent"])(
-  "many: an undefined %s changes nothing",
-  async (field) => {
-    await using world = createWorld();
-    const { tasks } = await world.app();
-    const { revision } = await tasks.enqueue("t", 1);
-    const filter = { name: "t", queue: "default", [field]: undefined };
-    for (const change of [
-      () => tasks.cancelMany(filter),
-      () => tasks.cancelMany(filter, { undo: false }),
-      () => tasks.editMany(filter, { priority: 1 }),
-      () => tasks.removeMany({ ...filter, state: "pending" }),
-      () => tasks.retryMany(filter),
-      () => tasks.retryMany(filter, { acceptCode: true }),
-    ]) {
-      await expect(change()).rejects.toThrow(`${field} is undefined`);
-    }
-    expect((await tasks.list(filter)).items).toMatchObject([{ revision }]);
-  },
-);
+test.each(FILTERS)("many: an undefined %s changes nothing", async (field) => {
+  await using world = createWorld();
+  const { tasks } = await world.app();
+  const { revision } = await tasks.enqueue("t", 1);
+  const filter = { name: "t", queue: "default", [field]: undefined };
+  for (const change of [
+    () => tasks.cancelMany(filter),
+    () => tasks.cancelMany(filter, { undo: false }),
+    () => tasks.editMany(filter, { priority: 1 }),
+    () => tasks.removeMany({ state: "pending", ...filter }),
+    () => tasks.retryMany(filter),
+    () => tasks.retryMany(filter, { acceptCode: true }),
+  ]) {
+    await expect(change()).rejects.toThrow(`${field} is undefined`);
+  }
+  // A list may leave any field open, except for the tag.
+  const listed = await tasks.list(field === "tag" ? {} : filter);
+  expect(listed.items).toMatchObject([{ revision }]);
+});
+
+test("many: an undefined cursor or limit is no part of the filter", async () => {
+  await using world = createWorld();
+  const { tasks } = await world.app();
+  await tasks.enqueue("t", 1, { id: "a" });
+  const page = { cursor: undefined, limit: undefined } as object;
+  expect((await tasks.cancelMany({ prefix: "" }, page)).ids).toEqual(["a"]);
+  expect((await tasks.retryMany({ prefix: "", state: "cancelled", ...page })).ids).toEqual(["a"]);
+});
