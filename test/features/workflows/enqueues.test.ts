@@ -261,7 +261,7 @@ describe("a kill repeats no call", () => {
     await world.until(() => tries === 1);
     await world.clock.advance(100);
     await mortal.kill();
-    const app = await world.app(tasks.map((task) => task.derive({})));
+    const app = await world.app([flow.derive({}), mail.derive({}), child.derive({})]);
     await world.drive(app.createWorker().start());
     await world.drive(app.tasks.handle("w").result());
     await world.clock.advance("1m");

@@ -79,8 +79,9 @@ test.each([
 test("an urgent task goes first under the concurrency of its queue", async () => {
   await using world = createWorld();
   const s = await shop(world, sleep, 10);
-  await s.app.queues.set("default", { concurrency: 1 });
   await s.start("flow");
+  // Only a workflow that has begun before this setting waits in memory.
+  await s.app.queues.set("default", { concurrency: 1 });
   await s.takeSlot();
   await s.mail.delay(undefined, { priority: 9 });
   expect(await s.end()).toEqual(MAIL_FIRST);
