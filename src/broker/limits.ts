@@ -20,6 +20,7 @@ import { requireTaskName } from "../task/keys/names.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
 import type { LimitNumber, LimitSettings } from "../task/records/limit-record.ts";
+import { settingsOfAwaited } from "./limits/awaited-limit.ts";
 import {
   changeLimit,
   type LimitChange,
@@ -118,9 +119,10 @@ export class Limits {
 
   /**
    * Sets the number of a limit, for all keys or for one. It applies until the code declares a
-   * number that it has not had before. Tasks that run already go on.
+   * number that it has not had before. Tasks that run already go on. A limit that was removed is
+   * stored again if tasks still wait for it.
    *
-   * @throws LimitNotFoundError (`LIMIT_NOT_FOUND`) when no app has declared it.
+   * @throws LimitNotFoundError (`LIMIT_NOT_FOUND`) when it is not stored, and no task waits for it.
    * @throws LimitConflictError (`LIMIT_CONFLICT`) when the limit counts something else.
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */
@@ -143,7 +145,9 @@ export class Limits {
       const { kept: _kept, ...settings } = before;
       return { ...settings, ...value };
     };
-    const change = (before: LimitSettings | undefined): LimitSettings => {
+    const isStored = (await this.settings(name)) !== undefined;
+    const awaited = isStored ? undefined : await settingsOfAwaited(this.#store, name);
+    const change = (before = awaited): LimitSettings => {
       if (!before) throw notFound(name);
       const after = withNumber(before);
       if (isDeepStrictEqual({ keys: {}, ...after }, { keys: {}, ...before })) return before;
@@ -193,7 +197,7 @@ export class Limits {
   }
 
   /**
-   * Deletes the settings of a limit. Tasks that have it use the number in their definition, and the
+   * Deletes the settings of a limit. Tasks that have it use the number from their enqueue, and the
    * next app that declares the limit stores it again.
    */
   async remove(limit: string, options: IfRevision = {}): Promise<LimitChange> {

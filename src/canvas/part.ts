@@ -18,7 +18,7 @@ import { hasBudget, type LimitsOption, limitsFollowInput } from "../task/define/
 import { warnOfStep } from "../task/define/option-warning.ts";
 import { withAttempts } from "../task/define/retry-policy.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
-import { changesOf, isListed, needsName } from "../task/define/variant.ts";
+import { changesOf, isListed, needsName, noteDerived } from "../task/define/variant.ts";
 import { tagsFollowInput } from "../task/tags.ts";
 
 /** The names in `PLANNED`, as a type. */
@@ -40,6 +40,8 @@ export interface TaskPlan extends Pick<DelayOptions, Exclude<Planned, "limit">> 
   readonly limit?: LimitsOption;
   /** Its limit or tags follow from its input, so only a worker with its definition can start it. */
   readonly keyed?: true;
+  /** `limit` comes from `derive`, so no worker adds the limits of its definition. */
+  readonly ownLimit?: true;
 }
 
 /** The options that parts inherit from their canvas, such as `retry`, `timeout` and `when`. */
@@ -105,7 +107,12 @@ export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): Tas
     if (option === "tags" && hasComputedTags) return ["keyed", true];
     return [option, task[option] ?? inherited[option as Inherited]];
   };
-  const plan: TaskPlan = withoutUndefined([["task", name], ...PLANNED.map(fieldOf)]);
+  const ownLimit = changes?.limit === undefined || hasComputedLimit ? undefined : true;
+  const plan: TaskPlan = withoutUndefined([
+    ["task", name],
+    ...PLANNED.map(fieldOf),
+    ["ownLimit", ownLimit],
+  ]);
   // Warn now of options that a part ignores: the executing worker may lack the definition.
   warnOfStep(task, "part");
   DEFINITIONS.set(plan, task);
@@ -159,7 +166,9 @@ export function stepOf(plan: TaskPlan, definition: RegisteredTask | undefined): 
     const value = (plan as TaskOptions)[option] ?? definition?.[option];
     if (value !== undefined) step[option] = value;
   }
-  return step as unknown as BaseTask;
+  const task = step as unknown as BaseTask;
+  if (plan.ownLimit) noteDerived(task, { name: plan.task }, { limit: plan.limit ?? false });
+  return task;
 }
 
 /** Stands in for the handler, which only the part's own worker calls. */

@@ -92,6 +92,7 @@ export class Worker implements AsyncDisposable {
       options,
       slots,
       idleWork: new IdleWork(),
+      createdAt: clock.now(),
       oldHandlers: new OldHandlers(() => this.#life?.rescan()),
       interruption: new Interruption(clock, this.#stop.signal),
       giveUp: this.#giveUp.signal,

@@ -63,6 +63,11 @@ export function changesOf(task: Named): TaskOptions | undefined {
   return changes;
 }
 
+/** Whether a variant sets `limit`. Its tasks then keep their limits, like those of a call. */
+export function hasOwnLimit(task: Named): boolean {
+  return changesOf(task)?.limit !== undefined;
+}
+
 /** A call's retry policy without `noRetry` inherits the variant's, as it would a definition's. */
 function withNoRetry(callRetry: StoredRetryOptions, { noRetry }: RetryOptions = {}): RetryOptions {
   return noRetry && typeof callRetry === "object" && !callRetry.noRetry

@@ -16,7 +16,7 @@ import { warnOfStep } from "../../../task/define/option-warning.ts";
 import type { RunOptions } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
-import { withChanges } from "../../../task/define/variant.ts";
+import { hasOwnLimit, withChanges } from "../../../task/define/variant.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import type { ParentRecord } from "../../../task/records/records.ts";
@@ -59,7 +59,8 @@ export function childTemplate(
   });
   // There is no input, and so no size limit. Without a schema, `requestOf` returns no promise.
   const request = requestOf(definition, undefined, 0, withChanges(task, options)) as EnqueueRequest;
-  const settings = withParentTags(request.options.settings, host.spec);
+  const tagged = withParentTags(request.options.settings, host.spec);
+  const settings = hasOwnLimit(task) ? { ...tagged, limitsGiven: 1 } : tagged;
   const parent = { ...parentRecord(host), ...(largeResult && { large: 1 }) };
   return { ...request, options: { ...request.options, settings }, parent };
 }
