@@ -145,15 +145,20 @@ export class Limits {
       const { kept: _kept, ...settings } = before;
       return { ...settings, ...value };
     };
-    const isStored = (await this.settings(name)) !== undefined;
-    const awaited = isStored ? undefined : await settingsOfAwaited(this.#store, name);
-    const change = (before = awaited): LimitSettings => {
+    const change = (before: LimitSettings | undefined): LimitSettings => {
       if (!before) throw notFound(name);
       const after = withNumber(before);
       if (isDeepStrictEqual({ keys: {}, ...after }, { keys: {}, ...before })) return before;
       return withAuthor(after, storedKey ?? before.soleKey ?? "", by);
     };
-    return changeLimit(this.#store, name, change, options);
+    try {
+      return await changeLimit(this.#store, name, change, options);
+    } catch (error) {
+      const awaited =
+        error instanceof LimitNotFoundError && (await settingsOfAwaited(this.#store, name));
+      if (!awaited) throw error;
+      return changeLimit(this.#store, name, (before = awaited) => change(before), options);
+    }
   }
 
   /**
