@@ -11,7 +11,7 @@ import {
   queueSlots,
   semaphoreOf,
 } from "./settings.ts";
-import { byStart, covers, NEVER, timeText } from "./spans.ts";
+import { byStart, covers, NEVER, overlaps, timeText } from "./spans.ts";
 import { busySpans, hasStarted, isEnd, isWorkflow, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -27,7 +27,7 @@ interface Use {
 /** A use, with all earlier ones of its semaphore, and the numbers that may have applied to it. */
 interface Start extends Use {
   readonly earlier: readonly Use[];
-  readonly numbers: readonly LimitNumber[];
+  readonly numbers: readonly (LimitNumber & { readonly from: number })[];
   /** Since when only these numbers have applied. */
   readonly since: number;
 }
@@ -43,7 +43,9 @@ export function checkLimits(journal: Journal, verdicts: Verdicts): void {
     const pauses = limitPauses(journal, first).is;
     for (const [index, { run, limit }] of uses.entries()) {
       const { phase } = run;
-      const numbers = valuesIn(possible, { from: phase.from, until: run.from });
+      const numbers = possible
+        .filter((each) => overlaps(each, { from: phase.from, until: run.from }))
+        .map(({ value, from }) => ({ ...value, from }));
       const since = Math.max(0, ...possible.map(({ until }) => (until < run.from ? until : 0)));
       const start = { run, limit, earlier: uses.slice(0, index), numbers, since };
       if (limit.kind === "running") checkRunning(journal, start, verdicts);
@@ -114,16 +116,18 @@ function costOf({ run, limit }: Use): number {
 function checkRate(journal: Journal, start: Start, verdicts: Verdicts): void {
   const { run, limit, earlier, numbers, since } = start;
   if (costOf(start) === 0) return;
-  const counted = [...earlier.filter((use) => use.run.phase.from > since), start];
   // A refund frees capacity for later starts. A higher real cost may be stored too late to stop
   // them.
   const paid = (use: Use) =>
     Math.min(costOf(use), (use === start ? NEVER : use.run.realCost) ?? NEVER);
-  const units = counted.flatMap((use) => Array<number>(paid(use)).fill(use.run.from));
-  // A start must come a whole period after the one that is `count` starts before it.
-  const earlyMs = Math.min(
-    ...numbers.map(({ count, perMs = 0 }) => (units.at(-count - 1) ?? -perMs) + perMs - run.from),
-  );
+  const earlyBy = ({ count, perMs = 0, from }: Start["numbers"][number]) => {
+    // A number answers only for the starts since it was set.
+    const counted = [...earlier.filter((use) => use.run.phase.from > Math.max(since, from)), start];
+    const units = counted.flatMap((use) => Array<number>(paid(use)).fill(use.run.from));
+    // A start must come a whole period after the one that is `count` starts before it.
+    return (units.at(-count - 1) ?? -perMs) + perMs - run.from;
+  };
+  const earlyMs = Math.min(...numbers.map(earlyBy));
   verdicts.expect("limits: starts", run.phase.task.id, earlyMs <= ROUNDING_MS, () => [
     `at ${timeText(run.from)} it starts ${timeText(earlyMs)} ms too soon for ${semaphoreOf(limit)}`,
     clockExcuse(journal, { from: run.from - 2 * (limit.perMs ?? 0), until: run.from }, earlyMs),
