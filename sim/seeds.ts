@@ -55,13 +55,20 @@ const REPEATS = 0.4;
 /** The shares of the usual worlds that upgrade their store, if they may. */
 const UPGRADES = { withRestores: 0.5, others: 0.15 };
 
+/** The share of the usual worlds in which a deploy adds limits, if they may vary. */
+const ADDED_LIMITS = 0.25;
+
 /** The modes in which a seed runs. */
 export function modesOf(seed: number, given: Modes): Modes {
   if (!given.mixed) return given;
   const modes = mixedModesOf(seed, given);
   if (!given.mayVary || otherWorld(modes)) return modes;
   const share = modes.restores ? UPGRADES.withRestores : UPGRADES.others;
-  return chanceFor(seed, "upgrades").happens(share) ? { ...modes, upgrade: true } : modes;
+  return {
+    ...modes,
+    ...(chanceFor(seed, "upgrades").happens(share) && { upgrade: true }),
+    ...(chanceFor(seed, "added limits").happens(ADDED_LIMITS) && { addsLimits: true }),
+  };
 }
 
 function mixedModesOf(seed: number, given: Modes): Modes {
@@ -79,7 +86,7 @@ export interface SeedsTask extends WorldOptions {
   readonly count: number;
   /** Let each seed choose its kind of world. */
   readonly mixed?: boolean;
-  /** Let some of those repeat names or upgrade. Regressions and known bugs run without it. */
+  /** Let some of those repeat names, upgrade or add limits. Not for regressions and known bugs. */
   readonly mayVary?: boolean;
   /** Run each seed twice and compare the events. */
   readonly twice?: boolean;
@@ -109,6 +116,8 @@ export interface SeedsTask extends WorldOptions {
   readonly space?: boolean;
   /** Begin in layout 3, and upgrade the store. */
   readonly upgrade?: boolean;
+  /** Give the processes that start again definitions with further limits. */
+  readonly addsLimits?: boolean;
 }
 
 /** Runs a seed in the kind of world that the modes ask for; `undefined` for the usual plans. */
@@ -126,7 +135,8 @@ export function otherWorld(
 
 /** The usual plan of a seed, in these modes. */
 export function planFor(seed: number, modes: Modes): Plan {
-  const planned = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
+  const { codec, addsLimits } = modes;
+  const planned = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec, addsLimits };
   const usual = modes.upgrade ? stretched(planned) : planned;
   const repeats = modes.repeats && { repeats: true };
   const plan = modes.restores ? withRestores(usual) : { ...usual, ...repeats };

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Revision, WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { claimOf } from "../../src/task/define/claim.ts";
 import { parseAcceptanceKey, parseCallKey } from "../../src/task/keys/call-keys.ts";
@@ -23,6 +24,7 @@ import {
 import type { WorkerRecord } from "../../src/task/records/process-records.ts";
 import { decodeWorker } from "../../src/task/records/process-records.ts";
 import { decodeQueue } from "../../src/task/records/queue-record.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { mayFollow } from "../../test/support/transitions.ts";
@@ -55,8 +57,8 @@ export class HistoryCheck {
   readonly #holders = new Map<string, string>();
   readonly #held = new Map<string, string>();
   /**
-   * The running tasks whose spec this revision writes, and whether that starts them over or begins
-   * their undo. Then it must end their attempt, too.
+   * The running tasks whose spec this revision writes, and whether that starts them over, begins
+   * their undo or only adds limits. Then it must end their attempt, too.
    */
   readonly #rewritten = new Map<string, boolean>();
 
@@ -165,7 +167,7 @@ export class HistoryCheck {
     const isDefined = task.spec?.byName && !next?.byName;
     if (next && task.state?.state === "running" && !isDefined) {
       const isLast = (next.round ?? 1) > (task.spec?.round ?? 1) || next.ending !== undefined;
-      this.#rewritten.set(id, isLast);
+      this.#rewritten.set(id, isLast || onlyGainsLimits(task.spec, next));
     }
     task.spec = next;
   }
@@ -377,6 +379,14 @@ function expireEntries({ state, stateRevision, expire, listed }: TaskNow): numbe
     ([key, revision]) => revision === stateRevision && key.startsWith(minute),
   );
   return expire.size + sharing.length;
+}
+
+/** Whether a spec has gained limits, as after a deploy, and has kept its own and all else. */
+function onlyGainsLimits(before: SpecRecord | undefined, next: SpecRecord): boolean {
+  const { limits: own = [], ...rest } = before ?? next;
+  const { limits = [], ...nextRest } = next;
+  const keepsOwn = isDeepStrictEqual(limits.slice(0, own.length), own);
+  return limits.length > own.length && keepsOwn && isDeepStrictEqual(rest, nextRest);
 }
 
 function isGone({ spec, state, ready, due, calls, expire, failed }: TaskNow): boolean {

@@ -14,6 +14,7 @@ import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { Codec } from "../../src/task/codec/codec.ts";
+import type { LimitsOption } from "../../src/task/define/limit-options.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
@@ -41,6 +42,8 @@ export interface ActorWorld {
   readonly ledger: Ledger;
   /** Whether the processes define the kind `DECLARED`, and so store its limits. */
   readonly declares?: boolean;
+  /** Whether a process that starts again has the {@link ADDED_LIMITS}. */
+  readonly addsLimits?: boolean | undefined;
   /** Whether they define sagas, whose budgets need the newer layout of the store. */
   readonly sagas?: boolean;
   /** The codec of each life, if there is one. */
@@ -74,11 +77,30 @@ export function beginLife(
   return { process, clock, random, store };
 }
 
-function usualTasks({ process, clock }: SimLife, world: ActorWorld): BaseTask[] {
+/** The limits that a deploy adds, by the name of the task. */
+const ADDED_LIMITS: Readonly<Record<string, LimitsOption>> = {
+  plain: { starts: "10/1s" },
+  patient: { key: ({ n }: { n: number }) => String(n % 2), unfinished: 3 },
+  bounded: { running: 2 },
+  flow: { running: 3 },
+};
+
+function withAddedLimit(task: BaseTask): BaseTask {
+  const limit = ADDED_LIMITS[task.name];
+  return limit ? task.derive({ limit } as never) : task;
+}
+
+function usualTasks(
+  { process, clock }: SimLife,
+  world: ActorWorld,
+  isRestart: boolean,
+): BaseTask[] {
+  const release = (tasks: BaseTask[]) =>
+    world.addsLimits && isRestart ? tasks.map(withAddedLimit) : tasks;
   const { ledger, declares, sagas } = world;
   ledger.uses?.watch(clock);
   const around = aroundFor(process.name, clock, ledger);
-  const plain = defineTasks(clock, ledger, around) as BaseTask[];
+  const plain = release(defineTasks(clock, ledger, around) as BaseTask[]);
   const limit = [
     { running: 1, key: ({ n }: { n: number }) => String(n % 3) },
     { across: "declared.open", unfinished: 3 },
@@ -88,7 +110,7 @@ function usualTasks({ process, clock }: SimLife, world: ActorWorld): BaseTask[] 
     ...(declares
       ? plain.slice(0, 1).map((task) => task.derive({ name: DECLARED, limit } as never))
       : []),
-    ...(defineFlows(clock, around, ledger.hears.bind(ledger), plain) as BaseTask[]),
+    ...release(defineFlows(clock, around, ledger.hears.bind(ledger), plain) as BaseTask[]),
     ...(sagas ? defineSagas(clock, ledger, around) : []),
   ];
 }
@@ -183,7 +205,7 @@ export class Actor {
     this.#app = undefined;
     this.#stopping = undefined;
     const program = this.#with.program?.(life);
-    const tasks = program?.tasks ?? usualTasks(life, this.#with);
+    const tasks = program?.tasks ?? usualTasks(life, this.#with, this.#lives > 1);
     const { role } = this;
     const beat = role.kind === "worker" ? role.beat && BEAT : BEAT;
     const codec = this.#with.codecOf?.(life);

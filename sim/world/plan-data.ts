@@ -82,6 +82,8 @@ export interface Plan {
   readonly clean: boolean;
   /** Whether all processes have a codec. */
   readonly codec?: boolean | undefined;
+  /** A process that starts again has a release whose definitions have gained limits. */
+  readonly addsLimits?: boolean | undefined;
   /** Whether workflows repeat the names of their steps. */
   readonly repeats?: boolean;
   /** The store has a small quota, so that work waits for space. */

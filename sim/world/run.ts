@@ -170,7 +170,15 @@ class World {
     const declares = plan.steps.some(({ act }) => act.kind === "enqueue" && act.name === DECLARED);
     const hasFaults = () => this.#scheduler.now < Math.min(plan.busyMs, this.#calmAt);
     const codecOf = (life: SimLife) => (plan.codec ? codecFor(life, hasFaults) : undefined);
-    const world = { seed, network: this.#network, ledger: this.#ledger, declares, sagas, codecOf };
+    const world = {
+      seed,
+      network: this.#network,
+      ledger: this.#ledger,
+      declares,
+      sagas,
+      codecOf,
+      addsLimits: plan.addsLimits,
+    };
     for (const { name, role } of plan.cast) this.#actors.set(name, new Actor(world, name, role));
     this.#incidents = new Incidents(this.#network, this.#actors, chanceFor(seed, "incidents"));
     if (plan.restores) this.#planRestores(plan.restores);
