@@ -11,7 +11,7 @@ const IDLE = { logger: false, worker: false } as const;
 /** Releases of the task `sync`, which note their inputs in one list. */
 function releases() {
   const ran: unknown[] = [];
-  const sync = (limit?: LimitsOption<number>) =>
+  const sync = (limit: LimitsOption<number> = false) =>
     defineTask({ name: "sync", limit, run: (n: number) => void ran.push(n) });
   return { ran, sync };
 }
@@ -157,9 +157,11 @@ async function bookingsAfter(limit: LimitsOption<number>, isByName: boolean) {
     await ctx.step("release", () => void done.push("release"));
     await ctx.sleep("review", "30d");
   }
-  await using t = await testApp({ logger: false, tasks: [defineTask({ name: "book", run })] });
+  const before = defineTask({ name: "book", run });
+  await using t = await testApp({ logger: false, tasks: [before] });
   await using producer = await producerFor(t);
-  for (const n of [0, 1, 2]) await (isByName ? producer : t.app).tasks.enqueue("book", n);
+  for (const n of [0, 1, 2])
+    await (isByName ? producer.tasks.enqueue("book", n as never) : before.delay(n));
   await t.skip("1m");
   await deploy(t, defineTask({ name: "book", run, limit }));
   await t.skip("90m");
