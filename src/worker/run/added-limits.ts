@@ -35,7 +35,7 @@ import { checkedInput } from "./call-handler.ts";
 import { hasRunUnderLimits } from "./limits-by-name.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
-/** What {@link addLimits} needs of its worker. */
+/** What {@link outcomeWithAddedLimits} needs of its worker. */
 export interface AddedLimitsDeps extends AttemptRunDeps {
   /** When the worker was created. A new lease does not make its code any newer. */
   readonly createdAt: number;
@@ -45,7 +45,7 @@ export interface AddedLimitsDeps extends AttemptRunDeps {
 const STORED_LIMITS_MAX = LIMITS_MAX + 1;
 const WARNED = new WeakSet<RegisteredTask>();
 
-/** Whether {@link addLimits} may change a task whose spec has come with its queue entry. */
+/** Whether a task whose spec has come with its queue entry may gain limits. */
 export function mayLackLimits(run: AttemptRun, deps: AddedLimitsDeps): boolean {
   const { spec } = run;
   if (!spec || !mayGainLimits(run, deps, spec)) return false;
@@ -53,7 +53,7 @@ export function mayLackLimits(run: AttemptRun, deps: AddedLimitsDeps): boolean {
 }
 
 /** The outcome that gives a task the limits that it lacks; `undefined` if it runs as stored. */
-export async function addLimits(
+export async function outcomeWithAddedLimits(
   run: AttemptRun,
   deps: AddedLimitsDeps,
   spec: SpecRecord,

@@ -129,7 +129,7 @@ test.each([
   ["an unfinished limit", { across: "api", unfinished: 5 }],
 ])("a task in a backoff keeps its permit when a deploy adds %s", async (_, added) => {
   const applied: number[] = [];
-  const define = (limit: LimitsOption) =>
+  const define = (limit: LimitsOption<number>) =>
     defineTask({
       name: "apply",
       limit,
@@ -160,8 +160,7 @@ async function bookingsAfter(limit: LimitsOption<number>, isByName: boolean) {
   const before = defineTask({ name: "book", run });
   await using t = await testApp({ logger: false, tasks: [before] });
   await using producer = await producerFor(t);
-  for (const n of [0, 1, 2])
-    await (isByName ? producer.tasks.enqueue("book", n as never) : before.delay(n));
+  for (const n of [0, 1, 2]) await (isByName ? producer.tasks.enqueue("book", n) : before.delay(n));
   await t.skip("1m");
   await deploy(t, defineTask({ name: "book", run, limit }));
   await t.skip("90m");
