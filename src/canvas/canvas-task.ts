@@ -45,12 +45,14 @@ export interface Canvas {
 export class CanvasTask<In, Out> extends BaseTask<In, Out> {
   readonly name: string = CANVAS;
   override readonly input: StandardSchemaV1 | undefined;
+  readonly canvasParts: readonly RegisteredTask[];
   readonly #canvas: Canvas;
 
   constructor(canvas: Canvas) {
     super();
     this.#canvas = canvas;
     this.input = canvas.input;
+    this.canvasParts = canvas.parts;
     // The canvas is enqueued through the app that its parts belong to.
     bindToSources(this, canvas.parts);
   }

@@ -15,7 +15,6 @@ import {
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
 import { hasBudget, type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
-import { warnOfStep } from "../task/define/option-warning.ts";
 import { withAttempts } from "../task/define/retry-policy.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import { changesOf, isListed, needsName, noteDerived } from "../task/define/variant.ts";
@@ -113,8 +112,6 @@ export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): Tas
     ...PLANNED.map(fieldOf),
     ["ownLimit", ownLimit],
   ]);
-  // Warn now of options that a part ignores: the executing worker may lack the definition.
-  warnOfStep(task, "part");
   DEFINITIONS.set(plan, task);
   return plan;
 }

@@ -11,8 +11,8 @@
 import { CANVAS, kindOf, standInOf } from "../base/values/canvas-names.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
-import type { TaskHeaders } from "../task/define/headers.ts";
 import type { Registry } from "../task/define/registry.ts";
+import type { RunOptions } from "../task/define/steps.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import {
   type InheritedOptions,
@@ -203,16 +203,18 @@ class PlanWorkflow extends BaseTask {
   run(stored: unknown, ctx: TaskContext): Promise<unknown> {
     const { plan, input } = stored as CanvasInput;
     const { headers, ...tree } = plan;
-    return executePlan(tree, input, headers ? withHeaders(ctx, headers) : ctx, this.#find);
+    // The claims of its parts were checked at the enqueue, and a stored canvas is past that.
+    const options = { unique: false, ...(headers && { headers }) } as const;
+    return executePlan(tree, input, withOptions(ctx, options), this.#find);
   }
 }
 
-/** Wraps a context so that every task that it starts gets these headers. */
-function withHeaders(ctx: Steps, headers: TaskHeaders): Steps {
+/** Wraps a context so that every task that it starts gets these options. */
+function withOptions(ctx: Steps, shared: Pick<RunOptions, "unique" | "headers">): Steps {
   return {
     run: (task: BaseTask, input?: unknown, options?: object) =>
-      ctx.run(task, input, { ...options, headers }) as Promise<never>,
-    map: (task, inputs, options) => ctx.map(task, inputs, { ...options, headers }),
+      ctx.run(task, input, { ...options, ...shared }) as Promise<never>,
+    map: (task, inputs, options) => ctx.map(task, inputs, { ...options, ...shared }),
     all: (parts) => ctx.all(parts),
   };
 }

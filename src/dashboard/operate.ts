@@ -21,6 +21,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
 import { CLAIM_KINDS } from "../task/keys/claim-keys.ts";
+import { kindsKnownTo, readWorkers } from "../task/read/live-workers.ts";
 import { requireRight, type Visitor } from "./access.ts";
 import { hidesScheduleInput, type Redaction } from "./redaction.ts";
 import { Forbidden, NotFound } from "./refusal.ts";
@@ -175,15 +176,21 @@ async function requireVisibleScheduleInput(
   );
 }
 
-/** Throws unless the task's definition or the request names a queue. */
-export function requireQueueKnown({ registry }: App, { name, queue, items }: OperationInput): void {
+/** Throws unless the request names a queue, or this server or a worker knows the task. */
+export async function requireQueueKnown(
+  { registry, services }: App,
+  { name, queue, items }: OperationInput,
+): Promise<void> {
   if (typeof name !== "string" || registry.find(name) || queue) return;
   if (Array.isArray(items) && items.every((item) => item?.queue)) return;
+  if (await services.byName.published(name)) return;
+  // A type with only the defaults may have no record.
+  if (kindsKnownTo(await readWorkers(services.store)).has(name)) return;
   const start =
     registry.names.length === 0 ? "start the server with --app FILE" : "add it to the app";
   throw new InvalidOptionsError(
-    `This server has no definition of the task ${shown(name)}, so it does not know its queue. ` +
-      `Check the name, ${start}, or pass queue.`,
+    `This server has no definition of the task ${shown(name)}, nor has a worker, so its queue ` +
+      `is unknown. Check the name, ${start}, or pass queue.`,
   );
 }
 

@@ -179,7 +179,7 @@ export class Responder {
       const { payloadBytesMax } = this.#app.services;
       const input = await readBody(request, Object.keys(fieldsOf(operation)), payloadBytesMax);
       const given = Object(input);
-      if (operation.right === "enqueue") requireQueueKnown(this.#app, given);
+      if (operation.right === "enqueue") await requireQueueKnown(this.#app, given);
       const requester = { ...this.#requester(visitor), signal: request.signal };
       const result = Object(await runOperation(requester, name, input));
       if (!onlyReads(operation) && !given.dryRun) {

@@ -19,12 +19,14 @@ export function KindPage({ name }: { readonly name: string }) {
   );
 }
 
-/** Without the task's definition, the server does not know its queue, so the form asks for it. */
+/** Without the task's definition, the server needs a queue if no worker has the task either. */
 function Enqueue({ name, isKnown }: { readonly name: string; readonly isKnown: boolean }) {
   const label = `Input (JSON${isKnown ? ", checked before it is enqueued" : ""})`;
   const fields: readonly Field[] = [
     { name: "input", label, type: JSON_VALUE, empty: "none" },
-    ...(isKnown ? [] : [{ name: "queue", label: "Into queue", type: TEXT }]),
+    ...(isKnown
+      ? []
+      : [{ name: "queue", label: "Into queue", type: TEXT, empty: "that of its workers" }]),
     { name: "tags", label: 'Tags (JSON, such as ["order:A-19"])', type: JSON_VALUE, empty: "none" },
   ];
   const save = (values: Values) => actOrSay({ action: "enqueue", name, ...values }, "enqueued");
@@ -33,8 +35,8 @@ function Enqueue({ name, isKnown }: { readonly name: string; readonly isKnown: b
       <summary>Enqueue a task</summary>
       {!isKnown && (
         <p class="note warn">
-          This dashboard does not have the definition of {name}, so the task will not get the queue
-          or the limits set there, and its input is not checked. To apply them, run{" "}
+          This dashboard does not have the definition of {name}, so its input is not checked. If no
+          worker has that definition either, enter a queue. To check the input, run{" "}
           <CommandTemplate text="etask dashboard --app FILE" />
         </p>
       )}

@@ -25,6 +25,7 @@ import {
 } from "../../task/define/limit-options.ts";
 import { warnOfOption } from "../../task/define/option-warning.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { PLACEMENT_OPTIONS } from "../../task/enqueue/placement.ts";
 import { CLAIM_KINDS, claimKey } from "../../task/keys/claim-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
@@ -81,7 +82,10 @@ export async function inputByName(
   if (keepsLimits(spec) || runsCanvas(name)) return { value };
   // A worker adds the definition's options to a task that has `byName`, except for those that
   // `byName` lists as set already. Here all are set but the limits.
-  const settledOptions = spec.byName ?? WORKER_ADDED_OPTIONS.filter((option) => option !== "limit");
+  const settledOptions = spec.byName ?? [
+    ...WORKER_ADDED_OPTIONS.filter((option) => option !== "limit"),
+    ...PLACEMENT_OPTIONS,
+  ];
   return { value, limits: await fixedLimits(store, name, limits), byName: settledOptions };
 }
 

@@ -3,9 +3,9 @@
  * of allowed options, the warnings and the manual's tables are derived from it, and
  * `test/system/options/matrix.long.test.ts` tries every cell.
  *
- * Take the row of `unique`. `given.step` is 0, so `ctx.run(task, input, { unique })` throws.
+ * Take the row of `unique`. `given.step` is 0, so `ctx.run` takes no key, only `false`.
  * `defined.schedule` is `"yes"`, so a schedule applies the `unique` of the task's definition.
- * `steps.run` is `"warns:join"`, so `ctx.run` ignores that, and warns with the reason that
+ * `steps.run` is `"refuses:join"`, so `ctx.run` refuses such a task, for the reason that
  * {@link EFFECT_REASONS} gives.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -32,9 +32,9 @@ export const EFFECT_REASONS = {
   "refuses:tags": "if the new input gives other tags",
   "refuses:keyed": "if the value depends on the input",
   "refuses:shared": "each input needs a task of its own",
-  "warns:pass": "the call has to pass the option itself; HTTP refuses one without `queue`",
+  "refuses:join": "a step always gets a task of its own, so it needs `unique: false`",
+  "warns:pass": "the call has to pass the option itself",
   "warns:key": "the task keeps the key of its first input",
-  "warns:join": "a step always gets a task of its own",
   "ignores:kept": "a step is kept as long as its workflow, which needs its result",
   "ignores:manual": "a manual retry is meant to run the task, so nothing may expire or merge it",
   "ignores:id": "the id is given, or follows from that of the schedule or the workflow",
@@ -113,7 +113,7 @@ interface CommonColumns {
 export const OPTION_TABLE = {
   queue: {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 1 },
-    defined: { start: "yes", schedule: "yes", byName: "warns:pass", edit: "yes", retry: "yes" },
+    defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
     steps: { run: "yes", chunk: "yes", part: "yes" },
     reaches: { parts: false, view: "queue" },
     stored: "queue",
@@ -123,7 +123,7 @@ export const OPTION_TABLE = {
   },
   priority: {
     given: { delay: 1, remote: 1, cli: 1, start: 1, schedule: 1, step: 1, change: 1 },
-    defined: { start: "yes", schedule: "yes", byName: "warns:pass", edit: "yes", retry: "yes" },
+    defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
     steps: { run: "yes", chunk: "yes", part: "yes" },
     reaches: { parts: false, view: "priority" },
     stored: "priority",
@@ -261,7 +261,7 @@ export const OPTION_TABLE = {
       edit: "warns:key",
       retry: "warns:key",
     },
-    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    steps: { run: "refuses:join", chunk: "refuses:join", part: "refuses:join" },
     reaches: { parts: false, view: "unique" },
   },
   throttle: {
@@ -269,11 +269,11 @@ export const OPTION_TABLE = {
     defined: {
       start: "refuses:start",
       schedule: "yes",
-      byName: "warns:pass",
+      byName: "late",
       edit: "warns:key",
       retry: "ignores:manual",
     },
-    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    steps: { run: "refuses:join", chunk: "refuses:join", part: "refuses:join" },
     reaches: { parts: false, view: "throttle" },
   },
   debounce: {
@@ -285,7 +285,7 @@ export const OPTION_TABLE = {
       edit: "warns:key",
       retry: "ignores:manual",
     },
-    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    steps: { run: "refuses:join", chunk: "refuses:join", part: "refuses:join" },
     reaches: { parts: false, view: "debounce" },
   },
   limit: {
@@ -367,7 +367,7 @@ export const SETTING_TABLE: Readonly<Record<"unique.replace", OptionRow>> = {
       edit: "warns:key",
       retry: "warns:key",
     },
-    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    steps: { run: "refuses:join", chunk: "refuses:join", part: "refuses:join" },
     reaches: { parts: false, view: false },
   },
 };

@@ -99,6 +99,11 @@ export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
   /** The name of the step. Default: that of the task. */
   readonly as?: string;
   /**
+   * `false` runs a task without the `unique`, `throttle` or `debounce` of its definition. They
+   * cannot apply to a child, so without this such a task pauses the workflow.
+   */
+  readonly unique?: false;
+  /**
    * For renaming a step: up to 10 other names under which a release of your code has recorded it,
    * with the same task. A workflow that has recorded one of them keeps that step, with its child
    * tasks and its undo.

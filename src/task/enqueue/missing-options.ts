@@ -3,8 +3,8 @@
  * SQL, which cannot be warned, it has the record from which a finding is reported.
  *
  * A process that enqueues a task by name does not have its definition. Workers therefore publish
- * some of its options in the store. If the definition has `queue: "mail"` and a call passes no
- * queue, `queue` is missing. For a call from SQL, the workers' `codec` counts as such an option
+ * some of its options in the store. If the definition has `debounce` and a call passes no
+ * key, `debounce` is missing. For a call from SQL, the workers' `codec` counts as such an option
  * too. Any other call without it is refused (`broker/definitions/plain-guard.ts`).
  */
 import { isPlainUnique } from "../define/claim.ts";
@@ -17,11 +17,11 @@ import type { PublishedOptions } from "./published-definition.ts";
 export type StatedOptions = { readonly [Option in keyof DelayOptions]?: unknown };
 
 /** The options that the definition has, and that a call has neither set nor turned off. */
-export type MissingOptions = Omit<PublishedOptions, "tags" | "onFailed">;
+export type MissingOptions = Pick<PublishedOptions, "unique" | "debounce" | "codec">;
 
 /**
- * The options that a call by name must pass itself, because no worker can add them later: `queue`,
- * `priority`, `codec`, and the *claims* `throttle`, `debounce`, and `unique` unless it is plain.
+ * The options that a call by name must pass itself, because no worker can add them later: `codec`,
+ * and the *claims* `debounce`, and `unique` unless it is plain.
  */
 const CALLER_MUST_PASS = [
   ...optionsWhere((row) => optionEffectIn(row, "byName") === "warns:pass"),
@@ -29,12 +29,14 @@ const CALLER_MUST_PASS = [
   "codec",
 ];
 
-/** Picks the options with these names from a published definition; `undefined` if it has none. */
+/** Picks those of the named options that the definition has and a call must pass, if any. */
 export function pickPublished(
   published: PublishedOptions,
   names: readonly string[],
 ): MissingOptions | undefined {
-  const found = Object.entries(published).filter(([name]) => names.includes(name));
+  const found = Object.entries(published).filter(
+    ([name]) => names.includes(name) && CALLER_MUST_PASS.includes(name),
+  );
   return found.length > 0 ? Object.fromEntries(found) : undefined;
 }
 
@@ -69,19 +71,17 @@ export function missingText(name: string, missing: MissingOptions): string {
 
 /**
  * The rest of the warning, with the options as JSON, which is also valid in JavaScript: `Pass the
- * options {"queue":"mail"}, or values of your own.`
+ * options {"debounce":{"key":"<key>","wait":"5s"}}, or values of your own`.
  */
 export function optionsAdvice({ codec, ...options }: MissingOptions): string {
-  const claim = CLAIM_KINDS.find((kind) => options[kind]);
+  const claim = (["unique", "debounce"] as const).find((kind) => options[kind]);
   const sentences: string[] = [];
   if (claim) {
-    const json = JSON.stringify({ ...options, [claim]: { key: "<key>", ...options[claim] } });
+    const json = JSON.stringify({ [claim]: { key: "<key>", ...options[claim] } });
     sentences.push(
       `Pass the options ${json}, or values of your own; "unique": false means no key.`,
     );
     if (claim !== "unique") sentences.push(`A schedule gets its ${claim} only from a definition.`);
-  } else if (Object.keys(options).length > 0) {
-    sentences.push(`Pass the options ${JSON.stringify(options)}, or values of your own.`);
   }
   const codecAdvice = 'use an app with the codec, or pass "allowPlain": true';
   if (codec) sentences.push(`The input is stored unencoded: ${codecAdvice}.`);

@@ -1,7 +1,7 @@
 /**
  * Workers publish some options of each task type in the store, at `definition/{name}`. A producer
- * that enqueues the task by name, without its definition, reads that record to find out which
- * options its call lacks.
+ * that enqueues the task by name, without its definition, takes the queue and priority from that
+ * record, and finds out which other options its call lacks.
  *
  * A type that has only ever had the defaults has no record, unless the store accepts calls from
  * SQL.

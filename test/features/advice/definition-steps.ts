@@ -227,11 +227,12 @@ export const DEFINITION_STEPS: OperatingCases<
   },
 
   passOptions: {
-    async "a call from SQL without the priority"(stage, step) {
-      const app = await deploy(stage, [defineTask({ name: "export", priority: 8, run: () => {} })]);
+    async "a call from SQL without the debounce"(stage, step) {
+      const debounce = { key: "all", wait: "5s" } as const;
+      const app = await deploy(stage, [defineTask({ name: "export", debounce, run: () => {} })]);
       await app.services.byName.noteSqlCall("export", {});
-      await advised(stage, "sql-options-missing", step(["priority"]));
-      await app.services.byName.noteSqlCall("export", { priority: 8 });
+      await advised(stage, "sql-options-missing", step(["debounce"]));
+      await app.services.byName.noteSqlCall("export", { debounce });
       await stage.skip("1m");
       await expectGone(stage, "sql-options-missing");
     },

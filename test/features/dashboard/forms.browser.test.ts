@@ -242,14 +242,12 @@ const stories = {
       .poll(() => app.tasks.get("a"))
       .toMatchObject({ queue: "express", input: { order: 2 } });
   },
-  "a task whose definition is unknown needs a queue": async (browser: Browser) => {
+  "a task whose definition is unknown can be given a queue": async (browser: Browser) => {
     await using served = await serveDashboard();
     await using watched = await openPage(browser, `${served.url}#/kind/refund`);
     const { page } = watched;
     await page.getByText("Enqueue a task").click();
     await page.getByText("etask dashboard --app FILE").waitFor();
-    await press(page, "Enqueue");
-    await alerted(page, "Enter a value.");
     await page.getByLabel("Into queue").fill("payments");
     await press(page, "Enqueue");
     await expect

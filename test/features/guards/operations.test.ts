@@ -17,7 +17,6 @@ import { readWorkers } from "../../../src/task/read/live-workers.ts";
 import { withMarker } from "../../../src/task/records/moved-marker.ts";
 import { deleting, type PartMatcher, putting, writing } from "../../support/commit-holds.ts";
 import { diagnose } from "../../support/diagnose.ts";
-import { noteEvents } from "../../support/events.ts";
 import { useSecondLayout } from "../../support/first-layout.ts";
 import { startMortalWorker } from "../../support/mortal-worker.ts";
 import { createScheduleWorld } from "../../support/schedules.ts";
@@ -135,17 +134,17 @@ test("a slow worker does not replace the definition of a later deploy", async ()
   await startMailer(world, { priority: 7 });
   await startMailer(world, { priority: 8 });
   await held.release();
-  using warnings = noteEvents("etask:task:options-missing");
-  await world.drive((await world.app()).tasks.enqueue("mail"));
-  expect(warnings.seen).toMatchObject([{ missing: { priority: 8 } }]);
+  const mail = await world.drive((await world.app()).tasks.enqueue("mail", 1, { in: "1h" }));
+  expect(await mail.state()).toMatchObject({ priority: 8 });
 });
 
 test("a correct call from SQL does not hide a faulty one that overtakes it", async () => {
   await using world = createWorld();
-  const [app, other] = [await startMailer(world, { priority: 8 }), await world.app()];
+  const debounce = { key: "all", wait: "5s" } as const;
+  const [app, other] = [await startMailer(world, { debounce }), await world.app()];
   await world.drive(app.services.byName.noteSqlCall("mail", {}));
   const held = await world.hold(writing(sqlCallKey("mail")), () =>
-    app.services.byName.noteSqlCall("mail", { priority: 8 }),
+    app.services.byName.noteSqlCall("mail", { debounce }),
   );
   await world.drive(other.services.byName.noteSqlCall("mail", {}));
   await held.release();

@@ -14,9 +14,18 @@ const server = postgresForFile();
 const unique = { key: "all", again: true };
 const exportCsv = defineTask({ name: "export", priority: 8, unique, run: () => {} });
 
+const sms = defineTask({
+  name: "sms",
+  queue: "texts",
+  priority: 9,
+  run: (_: { user: string }) => {},
+  tags: ({ user }) => [`user:${user.toLowerCase()}`],
+  throttle: { key: ({ user }) => user, per: "1h" },
+});
+
 async function open() {
   const store = newStoreIn(server().url);
-  const app = await createApp({ store, tasks: [exportCsv], logger: false, beat: false });
+  const app = await createApp({ store, tasks: [exportCsv, sms], logger: false, beat: false });
   await app.createWorker().start();
   const tx = await connect(store);
   const schema = /schema=(\w+)/.exec(store)?.[1];
@@ -34,8 +43,8 @@ test("the command line says on stderr which flags to pass", async () => {
   expect(await enqueue()).toMatchObject({
     code: 0,
     stderr:
-      "export was enqueued without the priority and unique of its definition. " +
-      "Next time, pass --app FILE, or --priority 8, --unique KEY (or --no-unique).",
+      "export was enqueued without the unique of its definition. " +
+      "Next time, pass --app FILE, or --unique KEY (or --no-unique).",
   });
   const file = join(sandbox.directory, "all.json");
   await writeFile(file, "[1, 2]");
@@ -74,6 +83,34 @@ test.each([
     .toEqual([expect.stringContaining('{"unique":{"key":"all","again":true}}')]);
   await enqueue({ id: "b", priority: 8, unique: false, allowPlain: true });
   await expect.poll(() => findingsIn(60_000)).toEqual([]);
+});
+
+test("calls from SQL get the definition's queue, priority, tags and throttle", async () => {
+  await using shop = await open();
+  const enqueue = async (input: string, options = "{}") =>
+    shop.app.tasks.handle(
+      String(await shop.sql(`select etask.enqueue('sms', '${input}', '${options}')`)),
+    );
+  const calls = [await enqueue('{"user": "A"}'), await enqueue('{"user": "A"}')];
+  const own = await enqueue('{"user": "B"}', '{"queue": "other", "priority": 5, "tags": ["x"]}');
+  // The function of the tags throws for this input.
+  const odd = await enqueue("{}");
+  await expect.poll(() => shop.app.tasks.get(odd.id)).toMatchObject({ state: "pending" });
+  const tagged = async () => (await shop.app.tasks.list({ tag: "user:a" })).items;
+  await expect.poll(tagged).toMatchObject(Array(2).fill({ queue: "texts", priority: 9 }));
+  expect(await own.state()).toMatchObject({ queue: "other", priority: 5, tags: ["x"] });
+  await shop.app.createWorker({ queues: ["texts"] }).start();
+  const ends = await Promise.all(calls.map(async (call) => (await call.settle()).state));
+  expect(ends.sort()).toEqual(["cancelled", "succeeded"]);
+});
+
+test("a call by name with tx gets the definition's queue and priority", async () => {
+  await using shop = await open();
+  await using web = await createApp({ store: shop.store, logger: false });
+  await shop.sql("begin");
+  const { id } = await web.tasks.enqueue("sms", { user: "A" }, { tx: shop.tx });
+  await shop.sql("commit");
+  await expect.poll(() => web.tasks.get(id)).toMatchObject({ queue: "texts", priority: 9 });
 });
 
 test("older SQL functions are replaced, and keep their grants", async () => {

@@ -11,6 +11,7 @@ const OPTIONS = {
   priority: 8,
   debounce: { key: () => "k", wait: "5s" },
 } as const;
+const AGAIN = { unique: { key: "k", again: true } } as const;
 const WHOLE = { queue: "exports", priority: 8, debounce: { key: "k", wait: "5s" } } as const;
 
 async function startWorker(world: World, options: object = OPTIONS, appOptions = {}) {
@@ -32,18 +33,16 @@ class Definitions extends PassingStore {
   }
 }
 
-test("a call by name is unchanged, and the log says once what to pass", async () => {
+test("the log says once what a call by name has to pass", async () => {
   await using world = createWorld();
   await startWorker(world);
   const lines: string[] = [];
   const web = await world.app([], { logger: { warn: (line) => void lines.push(line) } });
   const task = await web.tasks.enqueue("export");
   expect(lines).toHaveLength(1);
-  expect(lines[0]).toContain("export was enqueued without the queue, priority and debounce");
-  expect(lines[0]).toContain(
-    '{"queue":"exports","priority":8,"debounce":{"key":"<key>","wait":"5s"}}',
-  );
-  expect(await task.state()).toMatchObject({ queue: "default", priority: 5 });
+  expect(lines[0]).toContain("export was enqueued without the debounce");
+  expect(lines[0]).toContain('{"debounce":{"key":"<key>","wait":"5s"}}');
+  expect(await task.state()).toMatchObject({ queue: "exports", priority: 8 });
   await web.tasks.enqueue("export");
   await world.drive(task.result());
   expect(lines).toHaveLength(1);
@@ -52,8 +51,8 @@ test("a call by name is unchanged, and the log says once what to pass", async ()
 test.each<[DelayOptions, string[]]>([
   [WHOLE, []],
   [{ queue: "default", priority: 5, unique: false }, []],
-  [{ queue: "other", unique: "k" }, ["priority"]],
-  [{ priority: 0 }, ["queue", "debounce"]],
+  [{ queue: "other", unique: "k" }, []],
+  [{ priority: 0 }, ["debounce"]],
 ])("a call with %j lacks %j", async (options, missing) => {
   await using world = createWorld();
   using told = noteEvents("etask:task:options-missing");
@@ -65,15 +64,15 @@ test.each<[DelayOptions, string[]]>([
 test("lists and schedules by name are checked, too", async () => {
   await using world = createWorld();
   using told = noteEvents("etask:task:options-missing");
-  await startWorker(world, { priority: 8 });
+  await startWorker(world, AGAIN);
   const web = await world.app();
-  await web.tasks.enqueueMany("export", [{}, {}], { priority: 1 });
-  await web.schedules.create("a", { task: "export", every: "1d", priority: 1 });
+  await web.tasks.enqueueMany("export", [{}, {}], { unique: false });
+  await web.schedules.create("a", { task: "export", every: "1d", unique: false });
   expect(told.seen).toHaveLength(0);
-  await web.tasks.enqueueMany("export", [{ priority: 1 }, {}]);
+  await web.tasks.enqueueMany("export", [{ unique: false }, {}]);
   await (await world.app()).schedules.create("b", { task: "export", every: "1d" });
   await world.app([], { schedules: [defineSchedule({ name: "c", task: "export", every: "1d" })] });
-  expect(told.seen.map(({ missing }) => missing)).toEqual(Array(3).fill({ priority: 8 }));
+  expect(told.seen.map(({ missing }) => missing)).toEqual(Array(3).fill(AGAIN));
 });
 
 test("every answer of an operation has the warning", async () => {
@@ -82,12 +81,12 @@ test("every answer of an operation has the warning", async () => {
   const web = await world.app();
   const warningOf = async (operation: keyof typeof OPERATIONS, input: object) =>
     Object(await OPERATIONS[operation]?.run(web, input as never, { clock: world.clock })).warning;
-  const call = { name: "export", queue: "exports", unique: false };
+  const call = { name: "export" };
   const schedule = { ...call, name: "nightly", task: "export", every: "1d" };
-  expect(await warningOf("tasks.enqueue", call)).toContain('{"priority":8}');
-  expect(await warningOf("tasks.enqueueMany", { ...call, items: [{}] })).toContain("priority");
-  expect(await warningOf("schedules.create", schedule)).toContain("priority");
-  expect(await warningOf("tasks.enqueue", { ...call, priority: 5 })).toBeUndefined();
+  expect(await warningOf("tasks.enqueue", call)).toContain('{"debounce":');
+  expect(await warningOf("tasks.enqueueMany", { ...call, items: [{}] })).toContain("debounce");
+  expect(await warningOf("schedules.create", schedule)).toContain("debounce");
+  expect(await warningOf("tasks.enqueue", { ...call, unique: false })).toBeUndefined();
 });
 
 test("a worker reports the calls that came before it, except those that were meant", async () => {
@@ -106,7 +105,7 @@ test("a worker reports the calls that came before it, except those that were mea
   expect(told.seen).toHaveLength(2);
 });
 
-test("the check never fails a call, and a call with the definition has none", async () => {
+test("a call by name needs the published definition, and a call with its own reads none", async () => {
   await using world = createWorld();
   using told = noteEvents("etask:task:options-missing");
   const store = new Definitions(world.storage.open());
@@ -116,15 +115,14 @@ test("the check never fails a call, and a call with the definition has none", as
   expect(store.reads).toBe(0);
   const troubled = new Definitions(world.storage.open());
   const web = await world.app([], { decorate: () => troubled });
-  for (const answer of [
-    () => Promise.reject(new Error("Away")),
-    () => new Promise<never>(() => {}),
-  ]) {
-    troubled.answer = answer;
-    expect((await world.drive(web.tasks.enqueue("export"))).created).toBe(true);
-  }
+  troubled.answer = () => Promise.reject(new Error("Away"));
+  await expect(world.drive(web.tasks.enqueue("export", 1, { id: "a" }))).rejects.toThrow("Away");
+  troubled.answer = () => new Promise<never>(() => {});
+  const late = web.tasks.enqueue("export", 1, { id: "a" }, { timeout: "5s" });
+  await expect(world.drive(late)).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });
   troubled.answer = undefined;
-  await web.tasks.enqueue("export");
+  const sent = await world.drive(web.tasks.enqueue("export", 1, { id: "a" }));
+  expect([sent.created, (await sent.state()).queue]).toEqual([true, "exports"]);
   expect([troubled.reads, told.seen.length]).toEqual([3, 1]);
 });
 
@@ -143,14 +141,16 @@ test.each([
   ["a new definition", 0],
 ])("the finding for SQL ends after %s", async (cure, ms) => {
   await using world = createWorld();
-  const { app } = await startWorker(world, { priority: 8 });
+  const { app } = await startWorker(world, AGAIN);
   const findings = async () =>
     (await diagnose(world.store, world.clock)).filter(({ code }) => code === "sql-options-missing");
-  await app.services.byName.noteSqlCall("export", { priority: 8 });
+  await app.services.byName.noteSqlCall("export", AGAIN);
   expect(await findings()).toEqual([]);
   await app.services.byName.noteSqlCall("export", {});
-  if (cure === "a correct call") await app.services.byName.noteSqlCall("export", { priority: 8 });
-  expect(await findings()).toMatchObject([{ message: expect.stringContaining('{"priority":8}') }]);
+  if (cure === "a correct call") await app.services.byName.noteSqlCall("export", AGAIN);
+  expect(await findings()).toMatchObject([
+    { message: expect.stringContaining(JSON.stringify(AGAIN)) },
+  ]);
   if (cure === "a new definition") await startWorker(world, { queue: "exports" });
   await world.drive(app.close());
   await world.clock.advance(ms);

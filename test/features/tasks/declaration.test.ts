@@ -34,7 +34,10 @@ const ACME = { tenant: "acme" };
 test("a declaration stores what its definition stores, at every way in", async () => {
   const storedBy = async (task: BaseTask<Input, string>) => {
     await using world = createWorld();
-    const parent = defineTask({ name: "parent", run: (_, ctx) => ctx.run(task, { tenant: "p" }) });
+    const parent = defineTask({
+      name: "parent",
+      run: (_, ctx) => ctx.run(task, { tenant: "p" }, { unique: false }),
+    });
     const app = await world.app([task, parent], { beat: false });
     await task.delay(ACME);
     await task.delayMany([ACME, { tenant: "b" }]);
@@ -42,7 +45,7 @@ test("a declaration stores what its definition stores, at every way in", async (
     await task.signalOrStart({ tenant: "d" }, defineSignal<number>("n"), 1, { id: "d" });
     await app.tasks.enqueue("export", { tenant: "e" });
     await app.schedules.create("nightly", { task, input: ACME, every: "1d" });
-    await chain(task, echo).delay({ tenant: "f" });
+    await chain(task.derive({ unique: false }), echo).delay({ tenant: "f" });
     await parent.delay(undefined, { id: "p", queue: "parents" });
     await expect(task.delay({ tenant: 7 } as never)).rejects.toThrow("does not match its schema");
     await world.drive(app.createWorker({ queues: ["parents"] }).start());
@@ -63,7 +66,7 @@ test("no worker takes, lists or publishes a type that it has only declared", asy
   const web = await world.app([declared, echo]);
   await world.drive(web.createWorker(worker).start());
   const task = await declared.delay(ACME);
-  const part = await chain(declared, echo).delay({ tenant: "b" });
+  const part = await chain(declared.derive({ unique: false }), echo).delay({ tenant: "b" });
   await world.clock.advance(5_000);
   expect(await task.state()).toMatchObject({ state: "pending", attempt: 0 });
   expect((await readWorkers(world.store)).map(({ kinds }) => kinds)).toEqual([["echo"]]);
@@ -85,7 +88,9 @@ test.each([
   await using t = await testApp({ tasks, worker });
   expect(await t.until((await declared.delay(ACME)).result())).toBe("acme.csv");
   expect(await t.run(declared, { tenant: "b" })).toBe("b.csv");
-  expect(await t.until((await chain(declared, echo).delay(ACME)).result())).toBe("acme.csv");
+  expect(
+    await t.until((await chain(declared.derive({ unique: false }), echo).delay(ACME)).result()),
+  ).toBe("acme.csv");
 });
 
 test("a test app with only the declaration records its calls", async () => {

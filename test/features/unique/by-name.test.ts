@@ -39,7 +39,10 @@ async function setUp(definition = {}, appOptions = {}) {
     },
     ...definition,
   });
-  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.run(pay, A) });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => ctx.run(pay, A, { unique: false }),
+  });
   let store!: TroubledStore;
   const decorate = (below: Store) => {
     store = new TroubledStore(below);

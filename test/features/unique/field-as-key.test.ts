@@ -39,9 +39,12 @@ test.each(["nightly", "constructor", "email", "reindex", "shop", () => "userId"]
   },
 );
 
-test("a child task ignores the key, so its workflow goes on", async () => {
+test("a child task that waives the key goes on", async () => {
   const mail = defineMail({ unique: "userId", run: () => "sent" });
-  const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.run(mail, INPUT) });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => ctx.run(mail, INPUT, { unique: false }),
+  });
   await using _app = await testApp({ tasks: [mail, flow] });
   expect(await (await flow.delay(undefined)).result()).toBe("sent");
 });

@@ -237,6 +237,7 @@ function waysText(): string {
     line(["an edit or a manual retry", `all except ${changed}`]),
     "",
     `A canvas passes ${shared} on to its parts. Any step inherits \`priority\`.`,
+    "As an exception, `ctx.run` and `ctx.map` take `unique: false`.",
   ].join("\n");
 }
 

@@ -157,7 +157,6 @@ function promised(way: Way, trial: Trial): string {
       way.defined === "chunk" && optionEffectIn(row, "chunk") === "refuses:shared";
     return isTaken && !needsOwnTask ? "yes" : "refuses";
   }
-  if (way.needsQueue && trial.option === "queue") return "refuses";
   const cell = way.defined === "delay" ? "yes" : (optionEffectIn(row, way.defined) as string);
   // A process that happens to have the definition may apply it sooner than the table promises.
   return cell === "late" && trial.wasEarly ? "yes" : (cell.split(":")[0] as string);

@@ -57,35 +57,6 @@ test("options: a chunk tells undefined from null, also when a retry swaps them",
   expect(seen).toStrictEqual([undefined, null, null, undefined]);
 });
 
-test("options: steps warn once for each type, and each gets its own task", async () => {
-  await using world = createWorld();
-  using warnings = noteEvents("etask:task:option-ignored");
-  const sync = defineTask({ name: "sync", unique: "all", run: (n: number) => n });
-  const flow = defineTask({
-    name: "flow",
-    run: async (_, ctx) => ctx.map(sync, [(await ctx.run(sync, 1)) + 1, 3], { as: "more" }),
-  });
-  await world.drive((await world.app([sync, flow])).createWorker().start());
-  for (const id of ["a", "b"]) {
-    const task = await world.drive(flow.delay(undefined, { id }));
-    await world.drive(task.settle());
-    const { items } = await (await world.app()).tasks.list({ prefix: `${id}/` });
-    expect(items.map(({ result }) => result).sort()).toEqual([1, 2, 3]);
-  }
-  expect(warnings.seen).toMatchObject([{ name: "sync", option: "unique" }]);
-});
-
-test("options: a step that is derived without its claim does not warn", async () => {
-  await using world = createWorld();
-  using warnings = noteEvents("etask:task:option-ignored");
-  const ping = defineTask({ name: "ping", throttle: { key: "all", per: "1h" }, run: () => 1 });
-  const step = ping.derive({ unique: false });
-  const flow = defineTask({ name: "flow", run: (_, ctx) => ctx.run(step) });
-  await world.drive((await world.app([ping, flow])).createWorker().start());
-  expect(await world.drive((await world.drive(flow.delay())).result())).toBe(1);
-  expect(warnings.seen).toEqual([]);
-});
-
 test("options: an edit warns only if the new input does not give the task's key", async () => {
   await using world = createWorld();
   using warnings = noteEvents("etask:task:option-ignored");

@@ -27,8 +27,6 @@ export interface Way {
   readonly isSql?: true;
   /** Its producer lists declarations. */
   readonly declares?: true;
-  /** It refuses a call without `queue`. */
-  readonly needsQueue?: true;
   /** For a step, resolves to its workflow. */
   enqueue(call: Call): Promise<unknown>;
 }
@@ -50,6 +48,9 @@ async function command({ shop, task, input, flags }: Call): Promise<void> {
 
 /** An input that is about to be replaced. A retry with `undefined` keeps the input. */
 const before = (input: unknown) => (input === undefined ? undefined : { key: "old" });
+
+/** A step is given every option, also those that its types refuse. */
+const ofStep = ({ options }: Call): object => options;
 
 type Column = Way["defined"];
 
@@ -90,11 +91,9 @@ const BY_COLUMN: Readonly<
     },
     { name: "the command line", given: "cli", isText: true, enqueue: command },
     {
-      ...{ name: "HTTP by name", given: "remote", isText: true, needsQueue: true },
-      enqueue: ({ shop, task: { name, queue }, input, options }) => {
-        const usual = queue === undefined && { queue: "default" };
-        return shop.http(shop.producer, "tasks.enqueue", { name, input, ...usual, ...options });
-      },
+      ...{ name: "HTTP by name", given: "remote", isText: true },
+      enqueue: ({ shop, task: { name }, input, options }) =>
+        shop.http(shop.producer, "tasks.enqueue", { name, input, ...options }),
     },
     {
       ...{ name: "SQL", given: "remote", isText: true, isSql: true },
@@ -113,17 +112,17 @@ const BY_COLUMN: Readonly<
   run: [
     {
       ...{ name: "ctx.run", given: "step" },
-      enqueue: (c) => c.shop.flow((ctx) => ctx.run(c.task, c.input, c.options)),
+      enqueue: (c) => c.shop.flow((ctx) => ctx.run(c.task, c.input, ofStep(c))),
     },
     {
       ...{ name: "ctx.map", given: "step" },
-      enqueue: (c) => c.shop.flow((ctx) => ctx.map(c.task, [c.input], c.options)),
+      enqueue: (c) => c.shop.flow((ctx) => ctx.map(c.task, [c.input], ofStep(c))),
     },
   ],
   chunk: [
     {
       ...{ name: "ctx.map with chunk", given: "step" },
-      enqueue: (c) => c.shop.flow((ctx) => ctx.map(c.task, [c.input], { ...c.options, chunk: 2 })),
+      enqueue: (c) => c.shop.flow((ctx) => ctx.map(c.task, [c.input], { ...ofStep(c), chunk: 2 })),
     },
   ],
   part: [

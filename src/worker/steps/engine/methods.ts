@@ -23,6 +23,7 @@ import { requireSchema } from "../../../task/define/input.ts";
 import { isSource } from "../../../task/define/inputs.ts";
 import { resolveStoredRetry, withAttempts } from "../../../task/define/retry-policy.ts";
 import type { Signal } from "../../../task/define/signal.ts";
+import { claimTextOfChild } from "../../../task/define/step-claims.ts";
 import {
   type MapOptions,
   type RunOptions,
@@ -60,7 +61,7 @@ import type { Use } from "./repeated-names.ts";
 import type { CreateWork, Step, StepWork } from "./step.ts";
 import type { Workflow } from "./workflow.ts";
 
-const CHILD_OPTIONS = ["as", "formerly", ...optionsFor("step")];
+const CHILD_OPTIONS = ["as", "formerly", "unique", ...optionsFor("step")];
 const UNDO_OPTIONS = ["undo", "undoRetry", "undoIfUnsure"];
 const STEP_OPTIONS = ["retry", "timeout", "cost", "largeResult", "formerly", ...UNDO_OPTIONS];
 const RUN_OPTIONS = [...CHILD_OPTIONS, "streams", "largeResult", ...UNDO_OPTIONS];
@@ -76,6 +77,8 @@ interface RequestOptions {
   readonly input?: unknown;
   readonly undo?: Undo | undefined;
   readonly formerly?: unknown;
+  /** Why its child tasks must not be created, if so. */
+  readonly refusal?: string | undefined;
 }
 
 /** Lets a test replace the work of a step. It may call `create` to get the usual work. */
@@ -101,10 +104,11 @@ class Requester {
 
   request(given: string | Use, type: StepType, create: CreateWork, options: RequestOptions = {}) {
     const name = typeof given === "string" ? given : given.givenName;
-    const { input, undo, formerly } = options;
+    const { input, undo, formerly, refusal } = options;
     if (undo && this.workflow.host.spec.chunk) throw notInChunk(`The undo of the step ${name}`);
     const names = formerly === undefined ? undefined : requireFormerNames(name, formerly);
     const createWork = (step: Step) => {
+      if (refusal !== undefined) this.#pauseUnlessPast(step, refusal);
       const createDefault = () => withStepNameInErrors(name, () => create(step));
       const work = this.#substitute?.(step, input, createDefault) ?? createDefault();
       this.#stepByPromise.set(step.promise, step);
@@ -115,6 +119,13 @@ class Requester {
       return work;
     };
     return this.workflow.request(given, type, createWork, names) as Promise<never>;
+  }
+
+  /** Pauses the workflow, unless it has made this call before, or is being undone. */
+  #pauseUnlessPast({ stored }: Step, refusal: string): void {
+    const { workflow } = this;
+    if (stored || workflow.undos.phase || hadPassedMistake(workflow)) return;
+    throw workflow.refuse(pausing(new StepMisusedError(refusal)));
   }
 
   /** Remembers a `ctx.all` of child tasks, so that its promise can be the input of a `ctx.run`. */
@@ -174,7 +185,8 @@ export function stepMethods(workflow: Workflow, substitute?: Substitute): TaskSt
       const { as = task.name, formerly, ...mapOptions } = options;
       const create = (step: Step) => new MapWork(step, task, inputs, mapOptions);
       const input = { inputs, ...mapOptions };
-      return requester.request(as, typeOf("tasks", task), create, { input, formerly });
+      const refusal = refusalOfChild("ctx.map", task, options);
+      return requester.request(as, typeOf("tasks", task), create, { input, formerly, refusal });
     },
     all: (parts, ...extra) => {
       requireNoOptions("ctx.all", extra);
@@ -211,7 +223,15 @@ function requestRun(
   const undo = parseUndo(as, ofUndo);
   const create = (step: Step) =>
     new TaskWork(step, task, input, ofChild, requester.sourceOf(input));
-  return requester.request(as, typeOf("task", task), create, { input, undo, formerly });
+  const refusal = refusalOfChild("ctx.run", task, options);
+  return requester.request(as, typeOf("task", task), create, { input, undo, formerly, refusal });
+}
+
+/** Checks the option `unique`. Returns why the task cannot be a child, if it needs that option. */
+function refusalOfChild(method: string, task: RegisteredTask, options: RunOptions) {
+  const { unique = false } = options;
+  if (unique === false) return claimTextOfChild(task, options);
+  throw misused(`unique of ${method} can only be false, since a child task has no key`, unique);
 }
 
 /** `ctx.transaction`: a function step whose result commits as a row in the user's transaction. */

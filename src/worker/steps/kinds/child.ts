@@ -12,7 +12,6 @@ import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { hasBudget, limitsFollowInput } from "../../../task/define/limit-options.ts";
 import { type Additions, aroundEnqueue } from "../../../task/define/middleware.ts";
-import { warnOfStep } from "../../../task/define/option-warning.ts";
 import type { RunOptions } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
@@ -42,9 +41,9 @@ export function childTemplate(
 ): EnqueueRequest {
   const { priority } = host.attempt.position;
   if (isChunk) requireChunkable(task, options.atMostOnce ?? task.atMostOnce);
-  warnOfStep(task, isChunk ? "chunk" : "run");
   const definition = withOverrides(task, {
-    // The id already makes the child unique, and a step must not join a task from elsewhere.
+    // A step must not join a task from elsewhere. Its request has checked that these are waived.
+    canvasParts: undefined,
     unique: undefined,
     throttle: undefined,
     debounce: undefined,
