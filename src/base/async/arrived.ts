@@ -7,8 +7,11 @@
 
 /**
  * The type of a value after its round trip through the store as JSON. A value with a `toJSON`
- * method becomes what that returns, so a `Date` arrives as text, as a `bigint` does. An instance of
- * a class arrives without its methods. The results of `ctx.map` arrive as a list.
+ * method becomes what that returns, so a `Date` arrives as text. An instance of a class arrives
+ * without its methods. The results of `ctx.map` arrive as a list.
+ *
+ * A `bigint` arrives as text too, but has the type `string | bigint`, so that the compiler refuses
+ * `cents + fee`, which would join the digits. Convert it with `BigInt(cents)` or `String(id)`.
  */
 export type Arrived<T> = unknown extends T ? T : ArrivedCase<T, JsonValue | KeptAlternatives<T>>;
 
@@ -29,7 +32,7 @@ type ArrivedCase<T, Kept> = T extends Kept
           : T extends object
             ? ArrivedFields<T>
             : T extends bigint
-              ? string
+              ? string | bigint
               : T;
 
 /**

@@ -124,3 +124,26 @@ async function inputs(): Promise<void> {
 test("types: a handler that asks for a Date is no task, because text arrives", () => {
   expectTypeOf(inputs).returns.resolves.toEqualTypeOf<void>();
 });
+
+/** Never called: only the types count. */
+async function amounts(): Promise<void> {
+  const load = defineTask({ name: "a", run: () => ({ cents: 10_000n, fee: 100n }) });
+  defineTask({
+    name: "b",
+    async run(_: undefined, ctx) {
+      const { cents, fee } = await ctx.step("load", () => ({ cents: 10_000n, fee: 100n }));
+      // @ts-expect-error It would join the digits.
+      ctx.log(`${cents + fee}`);
+      // @ts-expect-error So would this.
+      ctx.log(`${cents + 100}`);
+      expectTypeOf(BigInt(cents) + BigInt(fee)).toEqualTypeOf<bigint>();
+    },
+  });
+  const { cents, fee } = await (await load.delay()).result();
+  // @ts-expect-error Likewise for the result of a task.
+  String(cents + fee);
+}
+
+test("types: a bigint arrives as text, which cannot be added", () => {
+  expectTypeOf(amounts).returns.resolves.toEqualTypeOf<void>();
+});

@@ -41,7 +41,7 @@ test("types: an instance arrives without its methods", () => {
   expectTypeOf(results).returns.resolves.toEqualTypeOf<void>();
   expectTypeOf<Arrived<QueryResult<{ at: Date }>>["rows"]>().toEqualTypeOf<{ at: string }[]>();
   expectTypeOf<Arrived<Rows>>().toEqualTypeOf<{ at: string }[]>();
-  expectTypeOf<Arrived<{ count: bigint | null }>>().toEqualTypeOf<{ count: string | null }>();
+  expectTypeOf<Arrived<bigint | null>>().toEqualTypeOf<string | bigint | null>();
 });
 
 interface Item {
