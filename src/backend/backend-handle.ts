@@ -60,6 +60,7 @@ import {
 } from "../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
+import { resultForCaller } from "../task/records/lost-getters.ts";
 import { isFinal } from "../task/records/state.ts";
 import type { StateRecord } from "../task/records/state-record.ts";
 import { answerBeforeEnd } from "./answer.ts";
@@ -462,7 +463,8 @@ async function settlementOf(end: StateRecord, coder: Coder): Promise<Settlement>
   const { state, result, error } = end;
   if (state === "cancelled" || state === "expired") return { state };
   if (state === "succeeded") {
-    return { state, result: isEnvelope(result) ? await coder.decode(result) : result };
+    const decoded = isEnvelope(result) ? await coder.decode(result) : result;
+    return { state, result: resultForCaller(decoded, end.getters) };
   }
   if (error) return { state: "failed", error: await coder.decodeFailure(error) };
   return { state: "failed", error: { name: "Error", message: "No error was recorded." } };

@@ -1,4 +1,5 @@
 /** How a job is stored as a task: its input, its values and its state. */
+import { withNullForNonFinite } from "../base/non-finite.ts";
 import type { TaskState, TaskView } from "../index.ts";
 import type { JobState, JobsOptions, JobType, KeepJobs, Untyped } from "./types.ts";
 
@@ -59,10 +60,10 @@ export function pack(value: unknown): unknown {
   return isStorable(copy, 0) ? copy : { [AS_TEXT]: text };
 }
 
-/** Reverses {@link pack}. */
+/** Reverses {@link pack}. NaN and Infinity, which a task of etask may have stored, are `null`. */
 export function unpack(stored: unknown): Untyped {
   const text = (stored as Record<string, unknown> | null | undefined)?.[AS_TEXT];
-  return typeof text === "string" ? JSON.parse(text) : (stored ?? null);
+  return typeof text === "string" ? JSON.parse(text) : withNullForNonFinite(stored ?? null);
 }
 
 function isStorable(value: unknown, depth: number): boolean {

@@ -1,6 +1,9 @@
 import { hash } from "node:crypto";
 
-/** A hash of 32 characters that does not depend on the order of fields. */
+/**
+ * A hash of 32 characters that does not depend on the order of fields. NaN and Infinity count as
+ * `null`, so that a process that reads them as `null` derives the same idempotency keys.
+ */
 export function digestOf(value: unknown): string {
   return hash("sha256", canonical(value)).slice(0, 32);
 }

@@ -1,10 +1,11 @@
 import { isUtf8 } from "node:buffer";
 import { RecordMalformedError } from "../errors.ts";
+import { parseMarked, stringifyStored } from "../non-finite.ts";
 import { replaceLargeNumbers } from "./large-numbers.ts";
 
 /** `value` as JSON in UTF-8. It must be a payload (`payload.ts`) or a record of ours. */
 export function encodeJson(value: unknown): Buffer {
-  return Buffer.from(JSON.stringify(value), "utf8");
+  return Buffer.from(stringifyStored(value), "utf8");
 }
 
 /** A deep copy of parsed JSON, for a caller that may change it. */
@@ -17,19 +18,28 @@ export function copyJson<T>(value: T): T {
 }
 
 /**
- * Parses JSON from an untrusted source.
+ * Parses JSON that etask has written, with the marks of `non-finite.ts`. It may be damaged.
  *
  * @throws RecordMalformedError (`RECORD_MALFORMED`) for bad UTF-8, bad JSON, or a `__proto__`
  *   field.
  */
 export function decodeJson(bytes: Uint8Array): unknown {
+  return parseJson(textOf(bytes), parseMarked);
+}
+
+/**
+ * Like {@link decodeJson}, for JSON that another program has written, which has no marks.
+ *
+ * @throws RecordMalformedError (`RECORD_MALFORMED`) likewise.
+ */
+export function decodeForeignJson(bytes: Uint8Array): unknown {
   return parseJson(textOf(bytes));
 }
 
 /**
- * Like {@link decodeJson}, for the response of a server or the output of a program. Its work is
- * already done, so a number that JavaScript cannot hold is neither refused nor rounded: it becomes
- * a string with the same digits.
+ * Like {@link decodeForeignJson}, for the response of a server or the output of a program. Its work
+ * is already done, so a number that JavaScript cannot hold is neither refused nor rounded: it
+ * becomes a string with the same digits.
  *
  * @throws RecordMalformedError (`RECORD_MALFORMED`) likewise.
  */
@@ -53,10 +63,10 @@ function textOf(bytes: Uint8Array): string {
 /** An escape from `\u0050` to `\u007f`, the range of all characters of `__proto__`. */
 const PROTO_ESCAPE = /\\u00[5-7]/;
 
-function parseJson(text: string): unknown {
+function parseJson(text: string, parse: (text: string) => unknown = JSON.parse): unknown {
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parse(text);
   } catch (error) {
     throw new RecordMalformedError("The record is not valid JSON.", { cause: error });
   }

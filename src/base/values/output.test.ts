@@ -40,11 +40,15 @@ test.each<[string, unknown]>([
   ["an instance with a tag", new Tagged()],
   ["a field that is not enumerable", Object.defineProperty(new Entity(), "db", { value: 1 })],
   ["a plain object with a method", { id: 1, save() {} }],
-  ["numbers that JSON lacks", [0 / 0, { most: 1 / 0 }, new Date(Number.NaN)]],
-  ["NaN as a whole", 0 / 0],
+  ["an invalid date", [new Date(Number.NaN)]],
 ])("output: %s is copied as JSON.stringify writes it, but is no input", (_, value) => {
   expect(outputOf(value, RULES)).toStrictEqual(JSON.parse(JSON.stringify(value)));
   expect(() => payloadOf(value, RULES)).toThrow("cannot be stored as JSON");
+});
+
+test("output: NaN and Infinity stay", () => {
+  expect(outputOf([0 / 0, { most: 1 / 0 }], RULES)).toEqual([0 / 0, { most: 1 / 0 }]);
+  expect(outputOf(0 / 0, RULES)).toBeNaN();
 });
 
 test("output: a BigInt keeps every digit", () => {

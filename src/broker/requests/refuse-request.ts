@@ -19,7 +19,7 @@ import { CLAIM_KINDS } from "../../task/keys/claim-keys.ts";
 import { refusedDepositKey } from "../../task/keys/keyspace.ts";
 import { isId, isTaskName } from "../../task/keys/names.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
-import { inputOf } from "../../task/read/task-payloads.ts";
+import { passedInputOf } from "../../task/read/task-payloads.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { requireTag } from "../../task/tags.ts";
@@ -53,7 +53,7 @@ export async function refuseRequest(
   const { input } = sql ?? task ?? {};
   const { value } = sql ?? record;
   const fullInput = isEnqueue ? input : { id, name, input, signal, value };
-  const storedInput = unlessThrows(() => inputOf(fullInput, INPUT_BYTES_MAX));
+  const storedInput = unlessThrows(() => passedInputOf(fullInput, INPUT_BYTES_MAX));
   // A signal or cancel from SQL has no tags, so it gets those of the task that it addresses, unless
   // it was refused for clashing with that task.
   const usesTargetTags = !isEnqueue && !["TAG_MISMATCH", "ID_TAKEN"].includes(Object(reason).code);

@@ -4,7 +4,7 @@ import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { messageOf } from "../../base/errors.ts";
 import { lenientBodyText, textIn } from "../../base/text/body-text.ts";
-import { decodeAnswer, decodeJson } from "../../base/values/json.ts";
+import { decodeAnswer, decodeForeignJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/task-kind.ts";
 import type { HttpAnswer } from "./http-client.ts";
 import {
@@ -37,7 +37,7 @@ export async function readAnswer(
     if ((error as { code?: unknown }).code !== "INVALID_INPUT") throw error;
     // `decodeAnswer` keeps very large numbers as text, but the schema may expect a number. So parse
     // again with plain numbers before failing a request whose work the server has already done.
-    return parseWith(output, what, valueIn(answer, decodeJson)).catch(() => {
+    return parseWith(output, what, valueIn(answer, decodeForeignJson)).catch(() => {
       throw new HttpBadResponseError((error as Error).message, { cause: error });
     });
   }

@@ -10,7 +10,7 @@ import type { Attempt } from "./attempt.ts";
 
 /** What the async context of a handler holds. */
 export interface HandlerHere {
-  /** `undefined` in a dry replay. */
+  /** `undefined` in a dry replay, and for a handler that has no single attempt. */
   readonly attempt: Attempt | undefined;
   /** `undefined` in a dry replay, and once the handler has ended. */
   readonly enqueuing?: EnqueuingAttempt | undefined;

@@ -6,7 +6,7 @@
  * The parameter `at` is the input's position for error messages, such as `[3]`.
  */
 import type { BytesMax } from "../../base/values/payload.ts";
-import { inputOf } from "../read/task-payloads.ts";
+import { passedInputOf } from "../read/task-payloads.ts";
 import type { LimitRecord } from "../records/limit-record.ts";
 import { type Tagged, tagsFollowInput, tagsOfDefinition } from "../tags.ts";
 import { parseWith } from "./input.ts";
@@ -44,7 +44,7 @@ export function takeInput(
   // Inputs for agents are limited to 1 MiB, even if the app allows larger payloads.
   const sizeRule = task.agentOf && "agents";
   const build = (value: unknown, parsedInput: unknown): TakenInput => {
-    const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at, sizeRule);
+    const input = passedInputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at, sizeRule);
     const agent = task.agentOf?.(parsedInput as never);
     const withTags = tagsFollowInput(task.tags)
       ? { input, tagged: tagsOfDefinition(task, parsedInput) }
@@ -55,7 +55,7 @@ export function takeInput(
     return { ...withAgent, ...(limits && { limits }) };
   };
   if (!schema) return build(given, given);
-  const copy = inputOf(given, bytesMax, name, at, sizeRule);
+  const copy = passedInputOf(given, bytesMax, name, at, sizeRule);
   return async () => build(copy, await parseWith(schema, `input${at} of ${name}`, copy));
 }
 
@@ -70,7 +70,7 @@ export function takeChunk(
   at = "",
 ): TakenInput {
   const inputs = task.wrap ? given.map((one) => task.wrap?.(one)) : given;
-  const input = inputOf(inputs, bytesMax, task.name, at, "chunks");
+  const input = passedInputOf(inputs, bytesMax, task.name, at, "chunks");
   if (!inputs.includes(undefined)) return { input };
   return { input, absent: [...inputs.keys()].filter((index) => inputs[index] === undefined) };
 }

@@ -3,8 +3,8 @@
  * are stored.
  *
  * `bytesMax` is the size limit, `of` names the value's owner in error messages, and `bounded` says
- * that the value is one of those with a fixed limit. For values that a handler returns,
- * `checkGetters` also warns of getters that the copy loses.
+ * that the value is one of those with a fixed limit. `checkGetters` warns of getters that a copy
+ * loses, where reading them cannot be refused.
  */
 
 import { checkGetters } from "../../base/events/lost-getters.ts";
@@ -17,6 +17,7 @@ import {
   payloadOf,
 } from "../../base/values/payload.ts";
 import { noteRefusedResult } from "../failure.ts";
+import { admitsInCall } from "../in-handler.ts";
 import { LostGetterCollector, type LostGetterList } from "../records/lost-getters.ts";
 import type { SpecRecord } from "../records/records.ts";
 
@@ -28,48 +29,59 @@ export function bytesMaxOf({ parent }: Pick<SpecRecord, "parent">, bytesMax: Byt
   return parent?.large ? enlarged(bytesMax) : bytesMax;
 }
 
-/**
- * A copy of the result of a handler of the type `task`. `of` names it in messages.
- *
- * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`).
- */
-export function resultOf(
-  task: string,
-  result: unknown,
-  bytesMax: BytesMax,
-  of: string = task,
-  bounded?: Bounded,
-): unknown {
-  return copyResult(result, { what: "result", of, task, bytesMax, bounded }, checkGetters);
-}
-
-/** The copy of a step's result, and the getters that it has lost. */
-export interface StepResult {
+/** The copy of a result, and the getters that it has lost. Whoever reads one is stopped. */
+export interface CopiedResult {
   readonly result: unknown;
   readonly getters?: LostGetterList;
 }
 
+/** A task that returns a result. It `isStep` if a workflow has started it. */
+export interface ResultSource {
+  readonly name: string;
+  readonly isStep: boolean;
+}
+
+/** The task of a spec as the source of a result. */
+export function resultSourceOf({ name, parent }: SpecRecord): ResultSource {
+  return { name, isStep: parent !== undefined };
+}
+
 /**
- * Like {@link resultOf}, for the result of a `ctx.step` or `ctx.run`. It notes what the copy loses,
- * so that the workflow can be stopped if it reads that; see `worker/steps/engine/step-results.ts`.
+ * A copy of the result of a task's handler. `of` names it in messages.
+ *
+ * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`).
  */
-export function stepResultOf(
-  task: string,
+export function resultOf(
+  { name: task, isStep }: ResultSource,
   returned: unknown,
   bytesMax: BytesMax,
   of: string = task,
-): StepResult {
+  bounded?: Bounded,
+): CopiedResult {
   let lost: LostGetterCollector | undefined;
   const check: InstanceCheck = (instance, rules, at) => {
     lost ??= new LostGetterCollector();
     lost.add(instance, at);
-    // The handler may pass the result on, where nothing stops a reader.
-    checkGetters(instance, rules);
+    // A workflow may pass the result on as an input, where nothing stops a reader.
+    if (isStep) checkGetters(instance, rules);
   };
+  const result = copyResult(returned, { what: "result", of, task, bytesMax, bounded }, check);
+  const getters = lost?.list;
+  return getters ? { result, getters } : { result };
+}
+
+/**
+ * Like {@link resultOf}, for the result of a `ctx.step` or `ctx.run`. It also notes a refusal, so
+ * that the workflow is stopped only if it reads the result (`worker/steps/engine/step-results.ts`).
+ */
+export function stepResultOf(
+  name: string,
+  returned: unknown,
+  bytesMax: BytesMax,
+  of: string = name,
+): CopiedResult {
   try {
-    const result = copyResult(returned, { what: "result", of, task, bytesMax }, check);
-    const getters = lost?.list;
-    return getters ? { result, getters } : { result };
+    return resultOf({ name, isStep: true }, returned, bytesMax, of);
   } catch (error) {
     noteRefusedResult(error, returned);
     throw error;
@@ -77,13 +89,8 @@ export function stepResultOf(
 }
 
 /** Like {@link resultOf}, for a result that no handler returned. It is checked like an input. */
-export function givenResultOf(
-  of: string,
-  result: unknown,
-  bytesMax: BytesMax,
-  bounded?: Bounded,
-): unknown {
-  return payloadOf(result, { what: "result", of, bytesMax, bounded });
+export function givenResultOf(of: string, result: unknown, bytesMax: BytesMax): unknown {
+  return payloadOf(result, { what: "result", of, bytesMax, admits: admitsInCall });
 }
 
 /** A copy of the answer to a signal. Throws like {@link resultOf}. */
@@ -105,5 +112,16 @@ export function inputOf(
   at = "",
   bounded?: Bounded,
 ): unknown {
-  return payloadOf(input, { what: "input", at, of, bytesMax, bounded });
+  return payloadOf(input, { what: "input", at, of, bytesMax, bounded, admits: admitsInCall });
+}
+
+/** Like {@link inputOf}, for what a handler has passed on. It may run outside of that handler. */
+export function passedInputOf(
+  input: unknown,
+  bytesMax: BytesMax,
+  of?: string,
+  at = "",
+  bounded?: Bounded,
+): unknown {
+  return payloadOf(input, { what: "input", at, of, bytesMax, bounded, admits: () => true });
 }

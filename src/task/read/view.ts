@@ -29,6 +29,7 @@ import type {
   MapsProgress,
   ProgressRecord,
 } from "../records/entry-records.ts";
+import { resultForCaller } from "../records/lost-getters.ts";
 import type { ResolvedRecord, SpecRecord, TaskSettings } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
@@ -250,7 +251,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     worker: current.worker,
     agent: agentRunning({ spec, state, progress }) ?? current.agent,
     ...nodeFieldsOf({ spec, state, progress }),
-    result: shownPayload(current.result),
+    result: resultForCaller(shownPayload(current.result), current.getters),
     ...resolvedOf(current),
     ...(progress?.late && { lateResult: lateView(progress.late) }),
     error: shownError(error, current.state, lateExit),

@@ -1,9 +1,11 @@
 /**
- * A step's result is stored without the getters of its classes. Its record lists them, so that
- * reading one can be refused instead of giving `undefined`. The list has no user data.
+ * The result of a step or a task is stored without the getters of its classes. Its record lists
+ * them, so that reading one is refused instead of giving `undefined`. The list has no user data.
  */
+
 import { lostGettersOf } from "../../base/events/lost-getters.ts";
-import { LOST_CLASS } from "../../base/values/payload.ts";
+import { copyJson } from "../../base/values/json.ts";
+import { LOST_CLASS, NotJsonError } from "../../base/values/payload.ts";
 
 /** The getters that the objects of a result have lost. */
 export interface LostGetterList {
@@ -58,6 +60,22 @@ export function withLostGetters(
     for (const member of Object.values(value)) visit(member);
   };
   visit(result);
+}
+
+/** A task's result for a caller: a copy whose lost getters throw, or itself if it has lost none. */
+export function resultForCaller(result: unknown, getters: LostGetterList | undefined): unknown {
+  if (!getters) return result;
+  const copy = copyJson(result);
+  withLostGetters(copy, getters, refuseRead);
+  return copy;
+}
+
+function refuseRead(name: string): never {
+  throw new NotJsonError(
+    `The task's result was stored as JSON, without its getter ${name}. Read its fields instead. ` +
+      `Or let the task return a plain object, such as { ${name}: value.${name} }, or give the ` +
+      "class a toJSON method.",
+  );
 }
 
 function accessor(name: string, read: (name: string) => undefined): PropertyDescriptor {

@@ -3,6 +3,7 @@
  * lists. This file itself has the entries that list a waiting task (`ready/` and `due/`), the
  * store's record `meta`, and the function that encodes all records as JSON.
  */
+import { stringifyStored } from "../../base/non-finite.ts";
 import type { CountFieldTypes, Counts } from "./counts.ts";
 import type { CancelDetails } from "./entry-records.ts";
 import type { RecordOf } from "./record-schema.ts";
@@ -87,7 +88,7 @@ export function recordEncoder(version: number): RecordEncoder {
   const head = `{"v":${version}`;
   const opening = Buffer.from(`${head},`);
   return (record) => {
-    const members = JSON.stringify(record);
+    const members = stringifyStored(record);
     if (members === "{}") return Buffer.from(`${head}}`, "latin1");
     // This yields `{"v":1,…}` without concatenating the JSON: write it behind the head, and then
     // overwrite its opening brace with the comma.

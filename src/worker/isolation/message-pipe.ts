@@ -5,14 +5,16 @@
  * Node's IPC channel is not used, because handlers, their libraries and Node itself can also send
  * and receive on it, with `process.send` and `process.on("message")`.
  */
+
 import type { Duplex } from "node:stream";
+import { parseMarked, stringifyStored } from "../../base/non-finite.ts";
 
 /** File descriptor of the pipe in a runner process. */
 export const MESSAGES_FD = 5;
 
 /** Sends a message. A failure is not thrown; the pipe emits it as an `error` event. */
 export function sendMessage(pipe: Duplex, message: object): void {
-  pipe.write(`${JSON.stringify(message)}\n`);
+  pipe.write(`${stringifyStored(message)}\n`);
 }
 
 /** Calls `listener` with each complete message. */
@@ -22,6 +24,6 @@ export function onMessage<Message>(pipe: Duplex, listener: (message: Message) =>
     const lines = text.split("\n");
     lines[0] = partialLine + lines[0];
     partialLine = lines.pop() ?? "";
-    for (const line of lines) listener(JSON.parse(line));
+    for (const line of lines) listener(parseMarked(line) as Message);
   });
 }

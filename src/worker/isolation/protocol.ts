@@ -44,6 +44,8 @@ export interface TaskLocation {
  */
 export interface RunCall extends TaskLocation, KeySource {
   readonly resultBytesMax: BytesMax;
+  /** Whether a workflow has started the task. */
+  readonly isStep: boolean;
   readonly queue: string;
   readonly priority: number;
   readonly headers: Readonly<Record<string, string>>;
@@ -99,9 +101,8 @@ export type RunOutcome =
 /** An outcome with the memory that the runner uses afterwards. */
 export type RunnerAnswer = RunOutcome & { readonly usedBytes: number };
 
-/** What a handler has returned: nothing, a value as JSON, `again()`, `snooze()` or `retryAt()`. */
+/** What a handler returned: its `CopiedResult` as JSON, `again()`, `snooze()` or `retryAt()`. */
 export type ReturnedValue =
-  | { readonly kind: "nothing" }
   | { readonly kind: "json"; readonly json: string }
   | { readonly kind: "again"; readonly input: unknown }
   | ({ readonly kind: "snooze" } & Pick<Snooze, "delayMs" | "reason" | "keepsPlace">)

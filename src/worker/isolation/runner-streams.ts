@@ -7,6 +7,8 @@
  * *receipt*. If the worker refuses a chunk, it sends a receipt with the error, and the attempt
  * fails.
  */
+
+import { parseMarked } from "../../base/non-finite.ts";
 import { nextTurn, systemClock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
@@ -96,7 +98,7 @@ export class ChunkRelay {
     if (this.#firstError) return;
     this.#hasPassed = true;
     try {
-      await this.#context.stream(name).write(JSON.parse(json));
+      await this.#context.stream(name).write(parseMarked(json));
       if (waits) this.#send({ kind: "receipt" });
     } catch (error) {
       // The attempt has lost its task or was aborted, so the chunk is not at fault. Any other error

@@ -5,11 +5,12 @@
  * the new trace is compared with the previous one. After the same number of events (ends of steps),
  * both calls must have requested the same steps, and given their child tasks the same inputs.
  */
+
 import { isDeepStrictEqual } from "node:util";
 import { shortened } from "../../base/text/printable.ts";
 import { unlessThrows } from "../../base/unless-throws.ts";
-import { payloadOf } from "../../base/values/payload.ts";
 import { StepMisusedError } from "../../task/define/steps.ts";
+import { passedInputOf } from "../../task/read/task-payloads.ts";
 import type { Step } from "./engine/step.ts";
 import type { Workflow } from "./engine/workflow.ts";
 import { losersIn } from "./heuristics/late-branches.ts";
@@ -82,7 +83,7 @@ function runKeyOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">)
 /** Wraps the copy, so that a missing input can be compared, too. */
 function copyOf(input: unknown): { readonly value: unknown } | undefined {
   return unlessThrows(() => ({
-    value: payloadOf(input, { what: "input", bytesMax: Number.POSITIVE_INFINITY }),
+    value: passedInputOf(input, Number.POSITIVE_INFINITY),
   }));
 }
 

@@ -7,9 +7,11 @@
  * process. Its promise is either tracked by `Refusals`, which fails the step or attempt if the
  * handler ignores it, or wrapped by `ignorable`, so that it matters only if it is awaited.
  */
+
 import { onAbort } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { checkGetters } from "../../base/events/lost-getters.ts";
+import { stringifyStored } from "../../base/non-finite.ts";
 import { requireNoOptions, shown } from "../../base/values/options.ts";
 import { NotJsonError, outputOf } from "../../base/values/payload.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
@@ -32,7 +34,7 @@ export interface ChunkSink {
 export function createStreamWriter<Value>(name: string, sink: ChunkSink): StreamWriter<Value> {
   const rules = { what: "chunk", of: `the stream ${name}`, bytesMax: CHUNK_BYTES_MAX };
   const encodeAndAdd = (value: unknown) => {
-    if (value !== undefined) return sink.add(JSON.stringify(outputOf(value, rules, checkGetters)));
+    if (value !== undefined) return sink.add(stringifyStored(outputOf(value, rules, checkGetters)));
     throw new NotJsonError(`A chunk of the stream ${name} is undefined. Skip it, or use null.`);
   };
   const write = (value: unknown) => {

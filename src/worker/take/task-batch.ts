@@ -40,6 +40,7 @@ import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import type { BatchCollector, BatchedCall, CallTogether } from "../../task/define/batch.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { AbortReason } from "../../task/failure.ts";
+import { asHandler } from "../../task/in-handler.ts";
 
 /** Longest time that tasks wait for others on their way to the handler. */
 const ARRIVAL_MS_MAX = 1_000;
@@ -285,7 +286,7 @@ export class TaskBatch implements BatchCollector {
     const activeCall: ActiveCall = { running, stopping: new Set(), abort: new AttemptAbort() };
     this.#activeCall = activeCall;
     // The shared call belongs to no single task, so it runs outside of their async contexts.
-    outside(() => this.#callTogether?.(calls, activeCall.abort))?.then(() => {
+    outside(() => asHandler(() => this.#callTogether?.(calls, activeCall.abort)))?.then(() => {
       this.#activeCall = undefined;
       this.#advance();
     });

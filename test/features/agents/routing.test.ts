@@ -157,3 +157,17 @@ test.each<[string, object, RegExp]>([
   expect(define).toThrow(InvalidOptionsError);
   expect(define).toThrow(message);
 });
+
+test("routing: NaN and Infinity reach a method, which passes them on and returns them", async () => {
+  const task = rpcTask<number[]>({ name: "echo", agent: "node-1", method: "echo" });
+  await using fleet = await openFleet([task]);
+  const echo = async (input: unknown) => {
+    const numbers = [input, Number.NaN].flat();
+    await fleet.app.tasks.enqueue("other", numbers, { id: "passed" });
+    return numbers;
+  };
+  await fleet.agent({ methods: { echo } });
+  const numbers = [Number.POSITIVE_INFINITY, Number.NaN];
+  expect(await (await task.delay([Number.POSITIVE_INFINITY])).result(WAIT)).toEqual(numbers);
+  expect(await fleet.app.tasks.get("passed")).toMatchObject({ input: numbers });
+});

@@ -112,3 +112,15 @@ test.each([
   const job = await queue.add("a", 1, { attempts: attempts.length });
   await expect(job.waitUntilFinished()).rejects.toThrow("updateData together with job.ctx");
 });
+
+test("bullmq: Infinity is null in a job, also if etask has stored it", async () => {
+  const { app, queue } = await open();
+  const quota = Number.POSITIVE_INFINITY;
+  const { id = "" } = await queue.add("a", { quota });
+  const [{ id: taskId = "" } = {}] = (await app.tasks.list()).items;
+  await queue.pause();
+  await app.tasks.resolve(taskId, { result: { quota } });
+  expect(await app.tasks.get(taskId)).toMatchObject({ result: { quota } });
+  const job = await queue.getJob(id);
+  expect([job?.data, job?.returnvalue]).toEqual([{ quota: null }, { quota: null }]);
+});

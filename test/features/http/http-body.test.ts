@@ -53,3 +53,14 @@ test("body: a byte-order mark precedes the header's charset", async () => {
   const wide = Buffer.from(`\ufeff${text}`, "utf16le");
   expect(await resultOf({ "content-type": "text/xml" }, wide)).toBe(text);
 });
+
+test("body: a tab after null in a response means nothing", async () => {
+  expect(await resultOf({ "content-type": JSON_TYPE }, "[null\t]")).toEqual([null]);
+});
+
+test("body: Infinity is refused, instead of being sent as null", async () => {
+  await using server = await HttpServer.open((_request, response) => response.end());
+  const post = httpTask({ name: "post", method: "POST", url: server.url() });
+  const message = expect.stringContaining("body.quota cannot be stored as JSON: it is Infinity");
+  await expect(run(post, { quota: 1 / 0 })).rejects.toMatchObject({ code: "NOT_JSON", message });
+});

@@ -37,6 +37,17 @@ each("isolation: %s: a handler knows its task, and its result is JSON", async (_
   }
 });
 
+each("isolation: %s: NaN and Infinity survive, and a lost getter throws", async (_kind, task) => {
+  await using _world = await startWorker([task]);
+  const numbers = [Number.NaN, Number.POSITIVE_INFINITY];
+  const handle = await task.delay({ act: "numbers" });
+  expect(await handle.result()).toEqual(numbers);
+  expect((await handle.state()).progress?.detail).toEqual(numbers);
+  expect(await Array.fromAsync(handle.stream("numbers"))).toMatchObject([{ value: numbers }]);
+  const user = await (await task.delay({ act: "getter" })).result();
+  expect(() => Object(user).isBlocked).toThrow("without its getter isBlocked");
+});
+
 each("isolation: %s: a handler knows its schedule and tick", async (_kind, task) => {
   await using world = await startWorker([task]);
   const input = { act: "tick" } as const;

@@ -7,7 +7,7 @@ import { z } from "zod";
 import { CommandFailedError } from "../../../src/kinds/command/command-errors.ts";
 import type { HttpContextFields, TaskContext } from "../../../src/task/define/context.ts";
 import type { IsolateKind } from "../../../src/task/define/isolate.ts";
-import { retryAt, snooze } from "../../../src/task/define/outcome.ts";
+import { again, retryAt, snooze } from "../../../src/task/define/outcome.ts";
 import { BaseTask, defineTask } from "../../../src/task/define/task.ts";
 
 /** What the handler is to do. */
@@ -51,6 +51,19 @@ const acts = {
       readonly rows = 1n;
     })();
   },
+  numbers: async ({ number }: Act, ctx: TaskContext) => {
+    if (number === undefined) return again({ act: "numbers", number: Number.NaN });
+    ctx.progress(1, [number, 1 / 0]);
+    await ctx.stream("numbers").write([number, 1 / 0]);
+    return [number, 1 / 0];
+  },
+  getter: () =>
+    new (class User {
+      readonly status = "blocked";
+      get isBlocked() {
+        return this.status === "blocked";
+      }
+    })(),
   context: (_act: Act, ctx: TaskContext) => {
     const { id, name, queue, priority, headers, attempt, fence } = ctx;
     return { id, name, queue, priority, headers, attempt, fence };

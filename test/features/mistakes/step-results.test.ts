@@ -18,6 +18,11 @@ const findUser = defineTask({ name: "find-user", run: (_: undefined, ctx) => loa
 const post = defineTask({ name: "post", run: () => new Response("ok") });
 const echo = defineTask({ name: "echo", run: (input: unknown) => input });
 
+async function lastOfMap(ctx: TaskContext, options: { chunk?: number }): Promise<User> {
+  const users = await ctx.map(loadUser, [undefined, undefined], options);
+  return (await users.toArray())[1] as User;
+}
+
 type Code = (ctx: TaskContext, note: (what: string) => () => void) => Promise<unknown>;
 
 /** Runs the code for a paid order, and replays it after each wait. */
@@ -160,6 +165,8 @@ test.each<[string, (ctx: TaskContext) => Promise<User>]>([
   ["a step", load],
   ["a child", (ctx) => ctx.run(loadUser, undefined)],
   ["a child workflow's step", (ctx) => ctx.run(findUser, undefined)],
+  ["a task of a map", (ctx) => lastOfMap(ctx, {})],
+  ["a chunk of a map", (ctx) => lastOfMap(ctx, { chunk: 2 })],
   ["an earlier step", (ctx) => load(ctx).then((user) => ctx.step("pick", () => user))],
   [
     "an item among plain objects",

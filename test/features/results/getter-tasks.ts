@@ -20,3 +20,8 @@ export const isolated = defineTask({
   isolate: "thread",
   run: () => new User(),
 });
+
+export const parent = defineTask({
+  name: "getters.parent",
+  run: (_: undefined, ctx) => ctx.run(isolated, undefined),
+});

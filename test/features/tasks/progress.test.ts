@@ -81,7 +81,7 @@ test("progress: while the store is away the newest report is kept", async () => 
   expect(reportsOf(world, handle.id).map(({ percent }) => percent)).toEqual([30]);
 });
 
-test("progress: NaN keeps the percentage, and becomes null in a detail", async () => {
+test("progress: NaN keeps the percentage, and stays in a detail", async () => {
   await using world = createWorld();
   const { handle, call } = await setup(world);
   call.ctx.progress(0 / 0);
@@ -89,7 +89,7 @@ test("progress: NaN keeps the percentage, and becomes null in a detail", async (
   call.ctx.advance(0 / 0);
   call.ctx.progress(0 / 0, { share: 0 / 0, secondsLeft: 1 / 0 });
   await world.clock.advance(1_000);
-  const detail = { share: null, secondsLeft: null };
+  const detail = { share: 0 / 0, secondsLeft: 1 / 0 };
   expect((await handle.state()).progress).toMatchObject({ percent: 40, detail });
 });
 

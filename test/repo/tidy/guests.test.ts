@@ -70,6 +70,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "enqueue/missing-options",
     "failure",
     "failure-facts",
+    "in-handler",
     "keys/call-keys",
     "keys/chat-keys",
     "keys/hook-names",
@@ -246,6 +247,7 @@ test("tidy: etask/bullmq imports only the public entry, and a few modules of the
   expect(new Set(findings)).toEqual(
     new Set([
       "src/base/async/pending-calls.ts",
+      "src/base/non-finite.ts",
       "src/base/process/process-wide.ts",
       "src/base/time/clock.ts",
       "src/base/time/duration.ts",

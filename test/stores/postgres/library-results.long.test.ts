@@ -36,7 +36,7 @@ const LIBRARIES: Readonly<Record<string, () => Promise<Query[]>>> = {
     const pool = await openPool();
     const odd = `select interval '1 day' as day, interval '0' as none, 'NaN'::float8 as nan,
       timestamptz 'epoch' as at`;
-    const row = { day: { days: 1 }, none: {}, nan: null, at: "1970-01-01T00:00:00.000Z" };
+    const row = { day: { days: 1 }, none: {}, nan: Number.NaN, at: "1970-01-01T00:00:00.000Z" };
     return [
       [() => pool.query("insert into orders values (1)"), { command: "INSERT", rowCount: 1 }],
       [() => pool.query(odd), { rows: [row] }],

@@ -53,7 +53,7 @@ const notJson: readonly (readonly [what: string, value: unknown, path: string, w
   ["a symbol", [Symbol("s")], "input[0]", "it is a symbol"],
   ["a cycle", cyclic(), "input.list[1].up", "it is a circular reference"],
   ["NaN", { a: Number.NaN }, "input.a", "it is NaN"],
-  ["infinity", [[Number.NEGATIVE_INFINITY]], "input[0][0]", "it is -Infinity"],
+  ["NaN in a list", [[Number.NaN]], "input[0][0]", "it is NaN"],
   [
     "a Map",
     { a: new Map() },
@@ -84,7 +84,7 @@ const CONVERTED = [
   "a BigInt",
   "a symbol",
   "NaN",
-  "infinity",
+  "NaN in a list",
   "a class instance",
   "a member with an odd name",
 ];

@@ -103,7 +103,8 @@ function readStandIn(workflow: StoppableWorkflow, error: unknown): never {
   throw error;
 }
 
-function readGetter(workflow: StoppableWorkflow, step: Step, name: string): undefined {
+/** Stops the workflow, unless it is already past the read or is being undone. */
+export function readGetter(workflow: StoppableWorkflow, step: Step, name: string): undefined {
   const { undos, currentTry, isClosed } = workflow;
   const error = lostGetter(step.name, name);
   // A pause runs a step's function again, up to this read, in every replay. Only a refund is worse.

@@ -7,14 +7,16 @@
  * An invalid one is deleted, and its sender gets the error. The first valid one ends the wait, and
  * its sender is answered in the same commit (rule 15 of `../engine/README.md`).
  */
+
 import { within } from "../../../base/async/within.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { hasNonFinite } from "../../../base/non-finite.ts";
 import { withoutUrlPasswords } from "../../../base/security/url-passwords.ts";
+import { payloadOf } from "../../../base/values/payload.ts";
 import { del, type Write } from "../../../store/part.ts";
 import type { Entry, RangePage } from "../../../store/store.ts";
 import type { CallbackOptions } from "../../../task/define/callback.ts";
 import { parseWith } from "../../../task/define/input.ts";
-import { givenResultOf } from "../../../task/read/task-payloads.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeUnreadSignal, inOrder } from "../../../task/records/signal-records.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
@@ -121,8 +123,10 @@ async function validate(host: StepsHost, schema: Schema, value: unknown): Promis
     const parsing = parseWith(schema, "value", value).then((output) => ({ output }));
     const parsed = await within(parsing, { ms: CHECK_MS_MAX, clock: host.runtime.clock });
     if (!parsed) throw new Error(`The schema took more than ${CHECK_MS_MAX} ms. Try again.`);
-    const of = "the callback's schema";
-    return { value: givenResultOf(of, parsed.output, host.resultBytesMax, "callbacks") };
+    // A NaN that the schema has made of a bad value is refused. One that was sent stays.
+    const admits = (number: number) => !Number.isNaN(number) || hasNonFinite(value);
+    const rules = { what: "result", of: "the callback's schema", bounded: "callbacks", admits };
+    return { value: payloadOf(parsed.output, { ...rules, bytesMax: host.resultBytesMax }) };
   } catch (error) {
     // The sender may be a stranger, so it gets no stack.
     const message = withoutUrlPasswords(messageOf(error)).slice(0, MESSAGE_LENGTH_MAX);

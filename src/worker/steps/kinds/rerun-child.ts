@@ -3,6 +3,7 @@
  * reruns one such child, when the replayed handler requests its step.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { kindOf } from "../../../base/values/canvas-names.ts";
 import { digestOf } from "../../../base/values/digest.ts";
 import { choiceBelow } from "../../../broker/retry/decision.ts";
@@ -47,7 +48,7 @@ export function rerunChild(
     ...(!keepsInput && { input: inputEdit(child, newInput) }),
   };
   const oldParent = child.spec.parent;
-  const isSameWork = keepsInput || digestOf([child.spec.input]) === inputDigest;
+  const isSameWork = keepsInput || isDeepStrictEqual(child.spec.input, newInput.input);
   const parent = {
     ...parentRecord(host, isSameWork ? oldParent : undefined),
     // Whether a failure keeps its permits stays as it was. `largeResult` is as it is passed now.

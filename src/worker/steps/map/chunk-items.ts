@@ -4,6 +4,7 @@
  * Usually the list of its items is the result of the chunk's task. If they together exceed the
  * payload limit, each is stored under a key of its own, and the result is `STORED_SEPARATELY`.
  */
+
 import { RecordMalformedError } from "../../../base/errors.ts";
 import { decodeJson } from "../../../base/values/json.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
@@ -11,7 +12,9 @@ import { PageReader } from "../../../store/page-reader.ts";
 import { put, type Write } from "../../../store/part.ts";
 import type { TaskFailure } from "../../../task/failure.ts";
 import { itemKey, itemsRange } from "../../../task/keys/step-keys.ts";
+import type { CopiedResult } from "../../../task/read/task-payloads.ts";
 import { readOr, type StoredTask } from "../../../task/read/task-reader.ts";
+import type { LostGetterList } from "../../../task/records/lost-getters.ts";
 import { WITH_STEPS } from "../../../task/records/task-format.ts";
 import type { StepsDeps } from "../engine/host.ts";
 
@@ -19,7 +22,14 @@ import type { StepsDeps } from "../engine/host.ts";
 const PAGE_ITEMS = 50;
 
 /** The outcome of one input: `[value]`, `[]` if the handler returned nothing, or `{ error }`. */
-export type ChunkItem = readonly [result?: unknown] | { readonly error: TaskFailure };
+export type ChunkItem =
+  readonly [result?: unknown, getters?: LostGetterList] | { readonly error: TaskFailure };
+
+/** The outcome of an input that has succeeded. */
+export function itemOfResult({ result, getters }: Partial<CopiedResult>): ChunkItem {
+  if (result === undefined) return [];
+  return getters ? [result, getters] : [result];
+}
 
 /** The failure of an input of a chunk; `undefined` if it succeeded. */
 export function failureIn(item: ChunkItem): TaskFailure | undefined {

@@ -14,14 +14,14 @@
 
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import { isAgain, isDirective } from "../../../task/define/outcome.ts";
-import { resultOf } from "../../../task/read/task-payloads.ts";
+import { resultOf, resultSourceOf } from "../../../task/read/task-payloads.ts";
 import type { AttemptSteps } from "../attempt-steps.ts";
 import { CANCELLED } from "../engine/loop.ts";
 import { notInChunk } from "../engine/misuse.ts";
 import { warnIfUnstorable } from "../engine/unstorable.ts";
 import { isExhausted } from "../interrupted.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
-import { STORED_SEPARATELY } from "./chunk-items.ts";
+import { itemOfResult, STORED_SEPARATELY } from "./chunk-items.ts";
 import { ChunkProgress, type InputEnd, type Postponement } from "./chunk-progress.ts";
 import { expandMapResults } from "./map-results.ts";
 
@@ -105,8 +105,9 @@ async function runInput(host: AttemptSteps, callHandler: () => unknown): Promise
     const value = await expandMapResults(returned);
     if (isAgain(value)) return { is: "no result", error: notInChunk("again()") };
     if (isDirective(value)) return { is: "no result", error: value };
-    const result = resultOf(host.spec.name, value, host.resultBytesMax, "chunk", "chunks");
-    return { is: "finished", item: result === undefined ? [] : [result] };
+    const source = resultSourceOf(host.spec);
+    const copied = resultOf(source, value, host.resultBytesMax, "chunk", "chunks");
+    return { is: "finished", item: itemOfResult(copied) };
   } catch (error) {
     // An input that fails does not fail its task, so nothing else logs that.
     warnIfUnstorable(error, `An input of ${host.spec.name}`, host.spec.name);

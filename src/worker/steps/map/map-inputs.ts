@@ -11,7 +11,9 @@
  * that all of the page's inputs have tasks. Inputs that fit one commit stay in memory, and need not
  * be read back.
  */
+
 import { RecordMalformedError } from "../../../base/errors.ts";
+import { stringifyStored } from "../../../base/non-finite.ts";
 import { decodeJson } from "../../../base/values/json.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
 import { PageReader } from "../../../store/page-reader.ts";
@@ -84,7 +86,7 @@ export class MapInputs {
     let fitsOneCommit = true;
     for await (const input of inputs) {
       if (total === MAP_TASKS_MAX) throw tooManyTasks(step.name);
-      const text = JSON.stringify(input);
+      const text = stringifyStored(input);
       const bytes = Buffer.byteLength(text) + 1;
       size.all += bytes;
       if (size.all > INPUTS_BYTES_MAX) throw tooLarge(step.name, total - first);

@@ -11,7 +11,9 @@
  * (`sweep.ts`), or a failover may have lost it (`locations.ts`). If either is possible, the
  * transaction is rolled back before the function is called, and repeated after a check.
  */
+
 import { InvalidOptionsError, messageOf } from "../../../base/errors.ts";
+import { parseMarked, stringifyStored } from "../../../base/non-finite.ts";
 import { hasSqlState, READ_ONLY } from "../../../store/postgres/failure.ts";
 import { LOCATION_SQL } from "../../../store/postgres/sql/common.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
@@ -335,7 +337,7 @@ export class StepRow implements AtomicEffect {
       const fields = names.map((name) => ({ holder, name, kind: "value" as const }));
       await coder.encodeFields(fields, contextOf(spec));
     }
-    return JSON.stringify(holder);
+    return stringifyStored(holder);
   }
 
   async #decode(result: string): Promise<unknown> {
@@ -345,7 +347,7 @@ export class StepRow implements AtomicEffect {
           "store. It is not run again or undone. Check what it did, then remove the task.",
       );
     }
-    const { value } = JSON.parse(result);
+    const { value } = Object(parseMarked(result));
     return this.#step.engine.host.coder?.decode(value) ?? value;
   }
 }
