@@ -14,6 +14,8 @@ const GRACE_MS = 10_000;
 /** Each setting in a field of its own; the names are those of `etask queues set`. */
 function fieldsOf({ concurrency, order, timeout, retry, retention, keep }: Settings): Field[] {
   const kept = "the task's setting, or";
+  // Saving the default as a value would end the four days of a chosen id.
+  const succeededMs = retention?.succeededByDefault ? undefined : retention?.succeededMs;
   return [
     {
       ...{ name: "concurrency", label: "Concurrency per worker", value: concurrency },
@@ -37,7 +39,7 @@ function fieldsOf({ concurrency, order, timeout, retry, retention, keep }: Setti
     },
     {
       ...{ name: "retention.succeeded", label: "Keep succeeded tasks for" },
-      ...{ value: retention?.succeededMs, type: DURATION, empty: `${kept} 1 h` },
+      ...{ value: succeededMs, type: DURATION, empty: `${kept} 1 h; 4 d with a chosen id` },
     },
     {
       ...{ name: "retention.failed", label: "Keep all other ended tasks for" },

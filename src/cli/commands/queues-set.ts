@@ -31,7 +31,7 @@ const SETTINGS: FlagFields = {
   retry: field("json", "", { fields: RETRY }),
   timeout: orNone(field("duration", "time limit per attempt")),
   retention: orNone(field("duration", "how long finished tasks are kept")),
-  succeeded: field("duration", "how long succeeded tasks are kept (default: 1h)"),
+  succeeded: field("duration", "how long succeeded tasks are kept (default: 1h; 4d with an id)"),
   failed: field("duration", "how long other finished tasks are kept (default: 7d)"),
   order: orNone(
     textField("kind", "strict starts tasks in order across all workers (default: sharded)", {

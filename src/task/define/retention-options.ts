@@ -6,8 +6,8 @@ import type { RetentionRecord } from "../records/records.ts";
 /** How long a task is kept after its end; 0 removes it as soon as its end is known. */
 export interface RetentionOptions {
   /**
-   * How long a task is kept after its success, from 0 to 10 years. Default 1 h, also if the call
-   * gave an `id`.
+   * How long a task is kept after its success, from 0 to 10 years. Default 1 h, or 4 days if
+   * the call gave an `id` and the queue has no `keep`.
    */
   readonly succeeded?: Duration;
   /** How long a task is kept after any other end, from 0 to 10 years. Default 7 days. */
@@ -27,10 +27,11 @@ export function resolveRetention(given: Duration | RetentionOptions): RetentionR
     return { succeededMs: ms, failedMs: ms };
   }
   requireKnownKeys("retention", given, ["succeeded", "failed"]);
-  const succeeded = given.succeeded ?? DEFAULT_RETENTION.succeededMs;
+  const { succeeded } = given;
   const failed = given.failed ?? DEFAULT_RETENTION.failedMs;
-  return {
-    succeededMs: durationMs("retention.succeeded", succeeded, 0, TEN_YEARS_MS),
-    failedMs: durationMs("retention.failed", failed, 0, TEN_YEARS_MS),
-  };
+  const failedMs = durationMs("retention.failed", failed, 0, TEN_YEARS_MS);
+  if (succeeded === undefined || succeeded === null) {
+    return { succeededMs: DEFAULT_RETENTION.succeededMs, failedMs, succeededByDefault: 1 };
+  }
+  return { succeededMs: durationMs("retention.succeeded", succeeded, 0, TEN_YEARS_MS), failedMs };
 }

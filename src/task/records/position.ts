@@ -25,3 +25,10 @@ export function positionOf(spec: PositionFields, state: StateRecord | undefined)
 export function hasGivenId({ sequence }: SpecRecord): boolean {
   return sequence !== undefined;
 }
+
+/** Whether the caller of an enqueue chose the task's id, and not etask. */
+export function hasCallersId(spec: SpecRecord): boolean {
+  const { requestedAt, parent, schedule, hookOf } = spec;
+  // A request passes on a generated id like a given one, but with `requestedAt: 0`.
+  return hasGivenId(spec) && requestedAt !== 0 && !parent && !schedule && !hookOf;
+}

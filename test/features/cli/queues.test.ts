@@ -35,7 +35,7 @@ test("queues set: lays settings over what is there, none takes one back", async 
   const [view] = jsonLines((await sandbox.etask("queues", "get", "q", "--json")).stdout);
   expect(view?.settings).toEqual({
     timeout: { softMs: 30_000, hardMs: 40_000 },
-    retention: { succeededMs: 3_600_000, failedMs: 172_800_000 },
+    retention: { succeededMs: 3_600_000, failedMs: 172_800_000, succeededByDefault: 1 },
     concurrency: 2,
     keep: { count: 100 },
   });

@@ -158,10 +158,12 @@ const stories = {
     const call = defineTask({ name: "call", limit: { starts: "20/1m" }, run: () => {} });
     await using served = await serveDashboard([call]);
     const { app } = served;
-    await app.queues.set("mail", { timeout: { hard: "1h" } });
+    await app.queues.set("mail", { timeout: { hard: "1h" }, retention: { failed: "30d" } });
     await using watched = await openPage(browser, `${served.url}#/queue/mail`);
     const { page } = watched;
     await page.getByText("Settings", { exact: true }).click();
+    // Saving a default of 1 h would end the four days of a chosen id.
+    expect(await page.getByLabel("Keep succeeded tasks for").inputValue()).toBe("");
     await page.getByLabel("number of ended tasks").fill("10.000");
     await page.getByLabel("Keep succeeded tasks for").fill("7");
     await press(page, "Save");

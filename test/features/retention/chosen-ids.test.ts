@@ -18,13 +18,14 @@ const flow = defineTask({
   run: (_text: string | undefined, ctx) => ctx.run(ship, ""),
 });
 const brief = defineTask({ name: "brief", retention: "10m", run() {} });
+const audited = defineTask({ name: "audited", retention: { failed: "30d" }, run() {} });
 const broken = defineTask({ name: "broken", run: () => Promise.reject(new Error("No.")) });
 
-const open = (world: World) => world.app([ship, flow, brief, broken], { beat: false });
+const open = (world: World) => world.app([ship, flow, brief, audited, broken], { beat: false });
 
 /** Runs a worker until the task has ended. */
 async function finish(world: World, app: App, id: string) {
-  const worker = app.createWorker({ queues: ["default", "short", "capped"] });
+  const worker = app.createWorker({ queues: ["default", "short", "capped", "audit"] });
   await world.drive(worker.start());
   await world.drive(app.tasks.handle(id).settle());
   await world.drive(worker.stop());
@@ -51,11 +52,19 @@ test.each([
   ["ship", { id: "a", queue: "short" }, 0.5],
   ["ship", { id: "a", queue: "capped" }, 1],
   ["broken", { id: "a" }, 7 * 24],
+  ["ship", { id: "a", retention: { failed: "30d" } }, 96],
+  ["audited", { id: "a" }, 96],
+  ["ship", { id: "a", queue: "audit" }, 96],
+  ["audited", {}, 1],
+  ["audited", { id: "a", queue: "capped" }, 1],
+  ["ship", { id: "a", retention: { succeeded: "1h", failed: "30d" } }, 1],
+  ["broken", { id: "a", retention: { failed: "30d" } }, 30 * 24],
 ] as const)("ids: %s with %j is kept for %d hours", async (name, options, hours) => {
   await using world = createWorld();
   const app = await open(world);
   await app.queues.set("short", { retention: "30m" });
   await app.queues.set("capped", { keep: { count: 100 } });
+  await app.queues.set("audit", { retention: { failed: "30d" } });
   expect(await keptHours(world, await run(world, app, name, options))).toBe(hours);
 });
 
@@ -70,6 +79,17 @@ test("ids: so is a task that a person resolves, but not the run of a schedule", 
   const { id } = await world.drive(app.schedules.trigger("nightly"));
   await finish(world, app, id);
   expect(await keptHours(world, id)).toBe(1);
+});
+
+test("ids: a retention for failures leaves the days of a resolved task, and no mark in a schedule", async () => {
+  await using world = createWorld();
+  const app = await open(world);
+  await run(world, app, "broken", { id: "a", retention: { failed: "30d" } });
+  await world.drive(app.tasks.resolve("a", { result: null }));
+  expect(await keptHours(world, "a")).toBe(96);
+  await world.drive(app.schedules.create("nightly", { task: audited, every: "1d" }));
+  const { retention } = (await app.schedules.get("nightly")) ?? {};
+  expect(retention).toEqual({ succeededMs: HOUR, failedMs: 30 * 24 * HOUR });
 });
 
 /** Runs loops of the Beat for a minute, on a store that reports this share of its quota as used. */
