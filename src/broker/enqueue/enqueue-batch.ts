@@ -23,7 +23,7 @@ import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
 import { warnOfOtherInput } from "../../task/enqueue/call-warnings.ts";
 import { mayRefuseJoin, TaskCancellingError } from "../../task/enqueue/cancelling.ts";
-import { requireNoClash, tagMismatch } from "../../task/enqueue/join-check.ts";
+import { requireNoClash, tagMismatchById } from "../../task/enqueue/join-check.ts";
 import { hasGivenId } from "../../task/records/position.ts";
 import { TagMismatchError } from "../../task/tags.ts";
 import {
@@ -118,7 +118,7 @@ export class EnqueueBatch {
       const spec = this.#spec(index);
       const first = this.#spec(this.#firstOfId[index] as number);
       if (first === spec) continue;
-      const error = await tagMismatch(deps.store, spec, first).catch((thrown) => thrown);
+      const error = await tagMismatchById(deps.store, spec, first).catch((thrown) => thrown);
       if (error) return { error };
       warnOfOtherInput(deps.store, spec, first);
     }

@@ -29,7 +29,7 @@ import { LoopHold } from "../../task/changes/loop-hold.ts";
 import { cancelsHolder } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { beingRemovedError, requireNotCancelling } from "../../task/enqueue/cancelling.ts";
-import { idTakenError, requireSameTags } from "../../task/enqueue/join-check.ts";
+import { idTakenError, tagMismatchById } from "../../task/enqueue/join-check.ts";
 import { TaskEndedError, TaskHasParentError, TaskNotFoundError } from "../../task/failure.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { signalCheckKey, startKey } from "../../task/keys/signal-keys.ts";
@@ -157,7 +157,8 @@ export async function signalOrStart(
 async function requireAddressee(store: Store, spec: SpecRecord, { spec: existing }: StoredTask) {
   if (existing.name !== spec.name) throw idTakenError(spec, existing.name);
   if (existing.parent) throw new TaskHasParentError(existing.id, existing.parent.id);
-  await requireSameTags(store, spec, existing);
+  const mismatch = await tagMismatchById(store, spec, existing);
+  if (mismatch) throw mismatch;
 }
 
 /** Builds the part that creates or restarts the task; `undefined` if it has to be read again. */

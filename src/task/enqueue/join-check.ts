@@ -1,15 +1,19 @@
 /**
  * Checks that an enqueue may *join* an existing task. A call whose id is taken, or whose `unique`,
  * `throttle` or `debounce` key is, creates nothing and gets the existing task's handle. That is
- * refused in two cases:
+ * refused in three cases:
  *
  * - The task has another name, so the caller would wait for a different kind of work.
  * - The task's tags differ in a way that suggests another tenant, whose result the caller must not
  *   get. Tenants are normally named by the tags that come from the definition (`definedTags`).
+ * - The call has the task's id, but another input and other tags. So it does not repeat the first
+ *   call, and any of those tags may be a tenant's.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { Entry, Store } from "../../store/store.ts";
 import { IdTakenError } from "../define/enqueuer.ts";
 import { readOr } from "../read/task-reader.ts";
+import { loopRound } from "../records/current.ts";
 import { decodeSpec } from "../records/decode.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { mayJoin, type Tagged, TagMismatchError } from "../tags.ts";
@@ -25,7 +29,7 @@ export const PRESUMES_TAGS: unique symbol = Symbol("presumes tags");
 export type TaggedCall = Tagged & { readonly [PRESUMES_TAGS]?: boolean };
 
 /** What decides whether a call may join the task with its id. */
-export type JoiningCall = Pick<SpecRecord, "id" | "name"> & TaggedCall;
+export type JoiningCall = Pick<SpecRecord, "id" | "name" | "input" | "ownWorker"> & TaggedCall;
 
 /**
  * An enqueue inside a user's database transaction, which reaches the store only after the commit.
@@ -48,9 +52,11 @@ export function creatorOf({ call, sequence, id }: SpecRecord): string {
  * `own` is the spec of the task that the call expects to find: by default, the one it creates.
  */
 export function callInTransaction(call: SpecRecord, own: SpecRecord = call): CallInTransaction {
-  const { id, name, tags, definedTags } = call;
-  const creator = creatorOf(own);
-  return { id, name, creator, ...(tags && { tags }), ...(definedTags && { definedTags }) };
+  const { id, name, tags, definedTags, input, ownWorker } = call;
+  const known = { id, name, creator: creatorOf(own), ...(tags && { tags }) };
+  if (definedTags) return { ...known, definedTags };
+  // The handle holds on to the input only if `isOtherWork` may compare it.
+  return tags ? { ...known, input, ...(ownWorker && { ownWorker }) } : known;
 }
 
 /**
@@ -90,6 +96,26 @@ export async function tagMismatch(
   const published = await readPublished(store, task.name);
   const definitionHasTags = published ? published.tags : call[PRESUMES_TAGS];
   return definitionHasTags ? mismatchOf(call, task) : undefined;
+}
+
+/** Like {@link tagMismatch}, for a call that has the task's id. */
+export async function tagMismatchById(
+  store: Reader,
+  call: JoiningCall,
+  task: SpecRecord,
+): Promise<TagMismatchError | undefined> {
+  return isOtherWork(call, task) ? mismatchOf(call, task) : tagMismatch(store, call, task);
+}
+
+/**
+ * Whether both the tags and the input differ. One of them alone is usual in a repeated call, as
+ * when a webhook is redelivered, or two sources report one payment. An input that is still encoded
+ * counts as different, so that the call's work is not dropped.
+ */
+function isOtherWork(call: JoiningCall, task: SpecRecord): boolean {
+  // A layer wraps each input anew, and a task that has looped no longer has its first input.
+  if (!mayHideTenants(call, task) || call.ownWorker || loopRound(task) > 1) return false;
+  return !isDeepStrictEqual(call.input, task.input);
 }
 
 /**
@@ -144,7 +170,8 @@ export async function clashWith(
 ): Promise<Error | undefined> {
   const task = readOr(existing, decodeSpec);
   if (!task) return undefined;
-  return task.name === call.name ? tagMismatch(store, call, task) : idTakenError(call, task.name);
+  if (task.name !== call.name) return idTakenError(call, task.name);
+  return tagMismatchById(store, call, task);
 }
 
 /** The error for a call whose id belongs to a task with the name `other`. */

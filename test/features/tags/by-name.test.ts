@@ -52,8 +52,9 @@ describe.each(Object.entries(KEYED))("tenants: a join by %s", (_, options) => {
     await using shop = await open();
     for (const name of ["plain", "unknown"]) {
       const own = options.id ? { id: name } : options;
-      const { id } = await byName(shop.web, ["a"], own, name);
-      expect((await byName(shop.web, ["b"], own, name)).id).toBe(id);
+      const call = (tag: string) => shop.web.tasks.enqueue(name, "same", { ...own, tags: [tag] });
+      const { id } = await call("a");
+      expect((await call("b")).id).toBe(id);
     }
   });
 });

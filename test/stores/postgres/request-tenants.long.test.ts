@@ -88,6 +88,34 @@ describe.each([
   });
 });
 
+test.each([{}, { codec }])(
+  "one id with another input and other tags is refused from tx and SQL: %j",
+  SOON,
+  async (options) => {
+    await using shop = await openShop(options);
+    const { tx, echo } = shop;
+    await shop.carryOut();
+    const MISMATCH = { code: "TAG_MISMATCH" };
+    const call = (tenant: string, more: object) => echo.delay(tenant, { tags: [tenant], ...more });
+    await call("a", { id: "early" });
+    await shop.sql("BEGIN");
+    await expect(call("b", { tx, id: "early" })).rejects.toMatchObject(MISMATCH);
+    await expect(call("b", { tx, id: "early", unique: "1" })).rejects.toMatchObject(MISMATCH);
+    expect((await echo.delay("a", { tx, id: "early", tags: ["again"] })).created).toBe(false);
+    const deposited = await call("b", { tx, id: "late" });
+    const requested = await call("b", { tx, id: "keyed", unique: "2" });
+    await shop.enqueue("echo", '"b"', { id: "early", tags: ["b"] });
+    await call("a", { id: "late" });
+    await call("a", { id: "keyed" });
+    await shop.sql("COMMIT");
+    await shop.app.createWorker().start();
+    await expect(deposited.result()).rejects.toMatchObject(MISMATCH);
+    await expect(requested.result()).rejects.toMatchObject(MISMATCH);
+    const ofB = async () => (await shop.app.tasks.list({ tag: "b" })).items;
+    await expect.poll(ofB, SOON).toMatchObject(Array(3).fill({ error: MISMATCH }));
+  },
+);
+
 test("requests: a call by name with tx does not join another tenant's task", SOON, async () => {
   await using shop = await openShop();
   await shop.carryOut();
