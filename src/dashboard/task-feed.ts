@@ -74,6 +74,7 @@ export interface TaskFeed {
   /**
    * Creates a token that permits following the task that has this id now, or listing and following
    * the top-level tasks of a tag. With `id` and `tag`, it opens that one task if it has the tag.
+   * A task that has tags and an id of its caller's choice needs that form.
    */
   token(tasks: TokenScope, options?: TokenOptions): string;
   /** Answers the approval of a tool from your own code. An approval takes only its first answer. */

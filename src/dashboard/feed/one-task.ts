@@ -33,6 +33,7 @@ import { streamFrames } from "../stream-frames.ts";
 import { answerApproval } from "./approval.ts";
 import { followedTask, REQUESTED } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
+import { needsTagInToken, warnOfTagMissing } from "./needed-tag.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody, streamRefusalOf } from "./refusal.ts";
 
 /** A request of a browser, with the content of its token. */
@@ -45,7 +46,7 @@ export type FeedRequest = { app: App; grant: Grant; query: URLSearchParams };
  * @throws TaskNotFoundError unless the grant covers the task; so does the source.
  */
 export async function openTaskStates(request: FeedRequest): Promise<LiveSource<FollowedTask>> {
-  const { app, grant, query } = request;
+  const { grant, query } = request;
   const id = requestedId(request);
   const open = () => openStoredStates(request, id);
   if (!query.has("seen")) return open();
@@ -54,13 +55,14 @@ export async function openTaskStates(request: FeedRequest): Promise<LiveSource<F
       yield* (await open())(signal);
     } catch (error) {
       if (!(error instanceof TaskNotFoundError)) throw error;
-      yield followedTask((await readEndOfRemoved(app, grant, id)).task, grant);
+      yield followedTask((await readEndOfRemoved(request, id)).task, grant);
     }
   };
 }
 
 /** Like `openTaskStates`, but throws if the task has been removed. */
-async function openStoredStates({ app, grant, query }: FeedRequest, id: string) {
+async function openStoredStates(request: FeedRequest, id: string) {
+  const { app, grant, query } = request;
   const isPoll = query.has("poll");
   const read = async (store: Store, found: string) =>
     (await uncommittedTask(store, found)) ?? readTask(store, found);
@@ -68,7 +70,7 @@ async function openStoredStates({ app, grant, query }: FeedRequest, id: string) 
   const first = await locateTask(app.services, id, read, isPoll ? "never" : "briefly");
   const awaitsRequest = first.isRequested || hasUncommittedRequest;
   // A task that is yet to be created is checked once it exists.
-  if (first.value || !awaitsRequest) requireCovered(grant, id, first);
+  if (first.value || !awaitsRequest) requireCovered(request, id, first);
   return async function* (signal: AbortSignal) {
     let found = first;
     if (awaitsRequest) {
@@ -86,7 +88,7 @@ async function openStoredStates({ app, grant, query }: FeedRequest, id: string) 
         throw error;
       }
     }
-    const narrowedGrant = requireCovered(grant, id, found);
+    const narrowedGrant = requireCovered(request, id, found);
     const { store } = app.services;
     // Each state comes with whether the task's cost fits its budget.
     const states =
@@ -111,7 +113,7 @@ export function coveredStream(request: FeedRequest): LiveSource<StreamFrame> {
     );
   }
   const [id, follow] = [requestedId(request), !query.has("poll")];
-  const checkTask = (found: Located<StoredTask | undefined>) => requireCovered(grant, id, found);
+  const checkTask = (found: Located<StoredTask | undefined>) => requireCovered(request, id, found);
   let after = query.get("after");
   async function* stored(signal: AbortSignal) {
     try {
@@ -132,7 +134,7 @@ export function coveredStream(request: FeedRequest): LiveSource<StreamFrame> {
       yield* stored(signal);
     } catch (error) {
       if (!(error instanceof TaskNotFoundError && query.has("seen"))) throw error;
-      const { task, store: past } = await readEndOfRemoved(app, grant, id);
+      const { task, store: past } = await readEndOfRemoved(request, id);
       const ofRemoved = { id: task.id, name, after, follow, past, checkTask() {} };
       try {
         yield* streamFrames(app, ofRemoved)(signal);
@@ -144,10 +146,11 @@ export function coveredStream(request: FeedRequest): LiveSource<StreamFrame> {
 }
 
 /** @throws TaskNotFoundError unless a task that the grant covers has ended and was removed. */
-async function readEndOfRemoved(app: App, grant: Grant, id: string): Promise<PastEnd> {
+async function readEndOfRemoved(request: FeedRequest, id: string): Promise<PastEnd> {
+  const { app } = request;
   const found = await resolveId(app, id);
   const end = await endOfRemoved(app.services.store, systemClock, found.id);
-  if (!end || !narrowGrant(grant, found, end.task)) throw new TaskNotFoundError(id);
+  if (!end || !narrowGrant(request, found, end.task)) throw new TaskNotFoundError(id);
   return end;
 }
 
@@ -159,7 +162,7 @@ export async function cancelCovered(request: FeedRequest): Promise<CancelledTask
   }
   const id = requestedId(request);
   let found = await resolveId(app, id);
-  const isCovered = (task: StoredTask) => narrowGrant(grant, found, task) !== undefined;
+  const isCovered = (task: StoredTask) => narrowGrant(request, found, task) !== undefined;
   const cancel = () => app.services.editor.cancel(found.id, { by: "task feed" }, isCovered);
   const { outcome } = await cancel().catch(async (error: unknown) => {
     if (!(error instanceof TaskNotFoundError)) throw error;
@@ -179,7 +182,7 @@ export async function approveCovered(request: FeedRequest, post: Request): Promi
   }
   const id = requestedId(request);
   const found = await locateTask(app.services, id, readTask, "never");
-  requireCovered(grant, id, found);
+  requireCovered(request, id, found);
   const outcome = await answerApproval(app, found.id, Object(await readPageBody(post)));
   if (outcome === "accepted") return outcome;
   if (outcome === "unknown") throw new FeedRefusal(404, "The task has no such approval.");
@@ -201,8 +204,12 @@ function requestedId({ grant, query }: FeedRequest): string {
   return id;
 }
 
-function requireCovered(grant: Grant, id: string, found: Located<StoredTask | undefined>): Grant {
-  const narrowedGrant = found.value && narrowGrant(grant, found, found.value);
+function requireCovered(
+  request: FeedRequest,
+  id: string,
+  found: Located<StoredTask | undefined>,
+): Grant {
+  const narrowedGrant = found.value && narrowGrant(request, found, found.value);
   if (!narrowedGrant) throw new TaskNotFoundError(id);
   return narrowedGrant;
 }
@@ -212,7 +219,11 @@ function requireCovered(grant: Grant, id: string, found: Located<StoredTask | un
  * reused: a token for `order-7` that was signed at noon must not open an `order-7` that was
  * enqueued later.
  */
-function narrowGrant(grant: Grant, found: Located<unknown>, task: StoredTask): Grant | undefined {
+function narrowGrant(
+  { app, grant }: FeedRequest,
+  found: Located<unknown>,
+  task: StoredTask,
+): Grant | undefined {
   const { id: grantedId, having: requiredTag } = grant;
   const { spec } = task;
   if (task.id !== found.id) return undefined;
@@ -224,5 +235,9 @@ function narrowGrant(grant: Grant, found: Located<unknown>, task: StoredTask): G
   const idMeansTaskSince = task.id === grantedId ? enqueuedAt : found.requestedAt;
   const signedAt = grant.at ?? Number.POSITIVE_INFINITY;
   if (idMeansTaskSince === undefined || idMeansTaskSince > signedAt) return undefined;
+  if (requiredTag === undefined && needsTagInToken(spec)) {
+    warnOfTagMissing(app, spec);
+    return undefined;
+  }
   return { ...grant, id: task.id, at: spec.createdAt };
 }

@@ -126,14 +126,15 @@ describe("chat", () => {
     const tab = served.open({ follows: false });
     await tab.sendMessage({ text: "mail" });
     const [id] = tab.approvals();
-    const [{ id: task = "" } = {}] = await served.turns();
+    const [{ id: task = "", tags: [tag = ""] = [] } = {}] = await served.turns();
     const feed = createTaskFeed(served.app, { secret: SECRET });
-    const answer = async (body: unknown, token = feed.token(task, { approve: true })) => {
+    const turn = { id: task, tag };
+    const answer = async (body: unknown, token = feed.token(turn, { approve: true })) => {
       const headers = { authorization: `Bearer ${token}` };
       return (await post(`${served.api}?action=approve&id=${task}`, body, headers)).status;
     };
     const yes = { id, approved: true };
-    expect(await answer(yes, feed.token(task, { streams: ["chat"], cancel: true }))).toBe(403);
+    expect(await answer(yes, feed.token(turn, { streams: ["chat"], cancel: true }))).toBe(403);
     expect(await answer(yes, feed.token({ tag: "other" }, { approve: true }))).toBe(404);
     expect(await answer({ ...yes, id: "guess" })).toBe(404);
     for (const wrong of [{ approved: "yes" }, { input: {} }, { reason: "x".repeat(2_001) }]) {

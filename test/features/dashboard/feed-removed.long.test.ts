@@ -21,7 +21,10 @@ test.each(scenarioStores)("feed: the history shows no erased task, on $name", as
   const run = async (id: string, tag: string) =>
     (await app.tasks.enqueue("answer", undefined, { id, tags: [tag] })).result();
   const poll = async (id: string, query: string) => {
-    const token = feed.token(id, { result: true, streams: [answer] });
+    const token = feed.token(
+      { id, tag: id === "other" ? "globex" : "acme" },
+      { result: true, streams: [answer] },
+    );
     const headers = { authorization: `Bearer ${token}.seen=1&poll=1${query}` };
     const text = await (await fetch(url, { headers })).text();
     return /private|404/.exec(text)?.[0];

@@ -127,7 +127,7 @@ test("tag feed: a token follows and cancels its own tasks, and nothing else", as
   await add(fed, "untagged", {});
   const [token, single] = [
     feed.token({ tag }, { cancel: true }),
-    feed.token("own", { cancel: true }),
+    feed.token({ id: "own", tag }, { cancel: true }),
   ];
   const gone = { status: 404, message: "The task no longer exists, or the token is not for it." };
   for (const id of ["foreign", "untagged", "none"]) {
@@ -169,14 +169,14 @@ test("tag feed: a token for an id opens its retry, but no later task with that i
   await using fed = await serveFeed();
   const { app, feed, url } = fed;
   const { id: generated } = await app.tasks.enqueue("held");
-  await add(fed, "chosen");
+  await add(fed, "chosen", {});
   for (const id of ["chosen", generated]) {
     const token = feed.token(id, { cancel: true });
     await requestCancel(url, token);
     await app.tasks.retry(id);
     expect((await first(followTask(url, token))).status).toBe("queued");
     await remove(fed, id);
-    await add(fed, id);
+    await add(fed, id, {});
     await expect(first(followTask(url, token))).rejects.toMatchObject({ status: 404 });
     await expect(requestCancel(url, token)).rejects.toMatchObject({ status: 404 });
     expect((await first(followTask(url, feed.token(id)))).status).toBe("queued");
@@ -325,7 +325,7 @@ test("a task that cannot fit its budget is over-budget, and so is its workflow",
   await flow.delay(undefined, { id: "flow", tags });
   const list = openList(fed);
   const pages = ["call", "flow"].map((id) =>
-    collect((signal) => followTask(url, feed.token(id), { signal })),
+    collect((signal) => followTask(url, feed.token({ id, tag }), { signal })),
   );
   const statuses = () => [
     pages.map(({ seen }) => seen.at(-1)?.status),

@@ -1,5 +1,6 @@
-import { expect, test } from "vitest";
-import { type FollowedTask, followTask } from "../../../src/client/index.ts";
+import { expect, onTestFinished, test } from "vitest";
+import { logEvents } from "../../../src/base/events/event-log.ts";
+import { type FollowedTask, followTask, requestCancel } from "../../../src/client/index.ts";
 import { createTaskFeed } from "../../../src/dashboard/index.ts";
 import { SECRET, serveFeed } from "./served-feed.ts";
 
@@ -42,6 +43,31 @@ test("task feed: a token for an id and a tag opens the task only if it has both"
     break;
   }
   expect(() => feed.token({ id: undefined as never, tag: "a" })).toThrow(/id/);
+});
+
+test("task feed: a chosen id alone opens no task that has tags, and the log says why", async () => {
+  await using fed = await serveFeed();
+  const { app, feed, url } = fed;
+  const warnings: string[] = [];
+  onTestFinished(logEvents({ warn: (text) => void warnings.push(text) }));
+  await app.tasks.enqueue("held", undefined, { id: "invoice-1", tags: ["acme"] });
+  const token = feed.token("invoice-1", { cancel: true, approve: true, streams: ["text"] });
+  const headers = { authorization: `Bearer ${token}` };
+  const statusOf = async (query: string, method: string) =>
+    (await feed.fetch(new Request(`http://localhost/?${query}`, { headers, method }))).status;
+  await expect(followTask(url, token).next()).rejects.toMatchObject({ status: 404 });
+  await expect(requestCancel(url, token)).rejects.toMatchObject({ status: 404 });
+  expect(await statusOf("action=approve", "POST")).toBe(404);
+  expect(await statusOf("stream=text&poll", "GET")).toBe(404);
+  expect(warnings.filter((text) => text.includes("task feed"))).toEqual([
+    expect.stringMatching(/invoice-1.*tags and a chosen id.*feed\.token\(\{ id, tag \}\)/),
+  ]);
+
+  const { id } = await app.tasks.enqueue("held", undefined, { tags: ["acme"] });
+  for (const tasks of [id, { id: "invoice-1", tag: "acme" }]) {
+    const { outcome } = await requestCancel(url, feed.token(tasks, { cancel: true }));
+    expect(outcome).toBe("cancelled");
+  }
 });
 
 test("task feed: a token is for one task, for its time, and of this secret", async () => {

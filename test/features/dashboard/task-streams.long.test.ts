@@ -42,6 +42,9 @@ async function read(events: AsyncIterable<StreamEvent<unknown>>, seen: unknown[]
   return seen;
 }
 
+/** The task of `begin`. */
+const OWN = { id: "a", tag: "acme" };
+
 async function begin(app: App) {
   await app.createWorker().start();
   return app.tasks.enqueue("teller", { card: "4242" }, { id: "a", tags: ["acme"] });
@@ -51,7 +54,7 @@ test("followStream: each event comes once, across lost connections, renewals and
   const [{ task, tell }, clock] = [defineTeller(), createVirtualClock()];
   await using fed = await serveFeed({ tasks: [task] }, clock);
   await begin(fed.app);
-  const token = () => fed.feed.token("a", { streams: [defineStream("answer")], expiresIn: "1m" });
+  const token = () => fed.feed.token(OWN, { streams: [defineStream("answer")], expiresIn: "1m" });
   const [reader, seen] = [followStream(fed.url, token, "answer"), []];
   const reading = read(reader, seen);
   const stop = new AbortController();
@@ -80,7 +83,7 @@ test("followStream: a slow reader stops receiving, and misses nothing", async ()
   const numbers = Array.from({ length: 12_000 }, (_, index) => index);
   tell(...numbers);
   const seen: unknown[] = [];
-  for await (const event of followStream(fed.url, fed.feed.token("a", { streams }), "answer")) {
+  for await (const event of followStream(fed.url, fed.feed.token(OWN, { streams }), "answer")) {
     if (seen.push(Object(event).value) > 1) continue;
     await poll(fed.connections).toBe(0);
     tell("end");
@@ -96,17 +99,17 @@ test("followStream: a token opens only the streams that it names, of its own tas
   await (await begin(app)).result();
   const outcome = (token: string, options = {}, name = "answer") =>
     read(followStream(url, token, name, options)).catch(({ status }) => status);
-  const own = feed.token("a", { streams });
+  const own = feed.token(OWN, { streams });
   const [acme = "", other = ""] = ["acme", "other"].map((tag) => feed.token({ tag }, { streams }));
   expect(await outcome(acme, { id: "a" })).toEqual(["first"]);
   expect(await outcome(acme)).toBe(400);
   expect(await outcome(own, { after: "nonsense" })).toBe(400);
   expect(await outcome(own, {}, "notes")).toBe(403);
-  expect(await outcome(feed.token("a", { result: true }))).toBe(403);
+  expect(await outcome(feed.token(OWN, { result: true }))).toBe(403);
   expect(await outcome(other, { id: "a" })).toBe(404);
   expect(await outcome(other, { id: "a", after: "nonsense" })).toBe(404);
-  expect(() => feed.token("a", { streams: "answer" as never })).toThrow("must be a list");
-  expect(() => feed.token("a", { streams: ["a b"] })).toThrow('"a b"');
+  expect(() => feed.token(OWN, { streams: "answer" as never })).toThrow("must be a list");
+  expect(() => feed.token(OWN, { streams: ["a b"] })).toThrow('"a b"');
 
   const signedBy = Date.now();
   await app.tasks.remove("a");
@@ -173,7 +176,7 @@ test("feed.fetch: a silent stream ends by itself, and one that is left frees its
 const ROUTES = {
   feed(app: App, query = "", more = {}) {
     const feed = createTaskFeed(app, { secret: SECRET });
-    const headers = { authorization: `Bearer ${feed.token("a", { streams })}`, ...more };
+    const headers = { authorization: `Bearer ${feed.token(OWN, { streams })}`, ...more };
     return feed.fetch(new Request(`http://localhost/?stream=answer${query}`, { headers }));
   },
   dashboard(app: App, query = "", headers = {}, options: Partial<DashboardOptions> = {}) {

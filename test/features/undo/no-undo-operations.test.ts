@@ -153,7 +153,7 @@ test("over HTTP an operator can skip undos, and the holder of a feed's token can
   expect(await t.app.tasks.get("a")).toMatchObject({ state: "cancelled", cancel: NO_UNDO });
 
   const feed = createTaskFeed(t.app, { secret: "s".repeat(32) });
-  const authorization = `Bearer ${feed.token("b", { cancel: true })}`;
+  const authorization = `Bearer ${feed.token({ id: "b", tag: "b" }, { cancel: true })}`;
   await t.drive(feed.fetch(post("feed?action=cancel&undo=false", NO_UNDO, { authorization })));
   await t.work();
   expect(t.ran).toEqual(["undo van"]);
