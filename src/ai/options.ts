@@ -47,7 +47,7 @@ export interface RunAgentOptions<Message extends ai.UIMessage = ai.UIMessage> {
   readonly sendSources?: boolean;
   /** Returns the text to show and save for a tool's error. This turn's model gets the error. */
   readonly onError?: (error: unknown) => string;
-  /** Whether `onError` or a fixed text replaces a tool's error. Default: if `onError` is set. */
+  /** Whether `onError` or a fixed text replaces a tool's error. Default `true`. */
   readonly redactToolErrors?: boolean;
 }
 

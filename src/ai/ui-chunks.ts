@@ -41,16 +41,16 @@ export class UiChunks {
 
   /** The chunk for a part; `undefined` if the part has none. */
   of(part: SdkPart, tools: ai.ToolSet): ai.UIMessageChunk | undefined {
-    const { sendSources = true, onError, redactToolErrors } = this.#turn.options;
+    const { sendSources = true, onError, redactToolErrors = true } = this.#turn.options;
     this.#collectMetadata(part);
     const chunk = ai.toUIMessageChunk(part, {
       tools,
       sendSources,
       // A browser needs a text, and an `onError` that only logs returns none.
       ...(onError && { onError: (error) => textOr(onError(error), REDACTED) }),
-      ...(redactToolErrors !== undefined && { redactToolErrors }),
+      redactToolErrors,
       // Before version 7.0.171, the SDK lacks `redactToolErrors` and always calls `onError`.
-      ...(redactToolErrors === false && isToolError(part) && { onError: textForModel }),
+      ...(!redactToolErrors && isToolError(part) && { onError: textForModel }),
     });
     // A `LIVE` chunk, such as text, was already written while the model answered, so it cannot
     // carry the metadata.

@@ -81,7 +81,9 @@ function tasksOf(release: Release, code: Code, usual: object, ran: unknown[], sa
       const { tools, ...settings } = code(kit);
       const gate = ai.tool({ inputSchema: z.object({}), execute: () => "open" });
       const call = { ...usual, ...settings, tools: { ...tools, gate } };
-      await release.runAgent(ctx, call as never, { save: (it) => void saved.push(it) });
+      // The tests read in the saved message why a call has failed.
+      const shown = release === CURRENT && { redactToolErrors: false };
+      await release.runAgent(ctx, call as never, { save: (it) => void saved.push(it), ...shown });
     },
   });
   return [turn, children.payment, children.other] as const;

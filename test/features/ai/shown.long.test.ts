@@ -157,8 +157,8 @@ test("hidden reasoning and a tool's error stay out of the stream, and reach the 
 const prompt = "Go";
 
 test.each([
-  [{}, "The password is wrong.", 1],
-  [{ redactToolErrors: true, sendSources: false }, "An error occurred.", 0],
+  [{ redactToolErrors: false }, "The password is wrong.", 1],
+  [{ sendSources: false }, "An error occurred.", 0],
 ])("with %j, a tool's error reads %j, beside %d sources", async (options, errorText, sources) => {
   const source = {
     type: "source",

@@ -2,10 +2,11 @@
 import * as ai from "ai";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { messageWriter, runAgent } from "../../../src/ai/index.ts";
+import { messageWriter, type RunAgentOptions, runAgent, taskTool } from "../../../src/ai/index.ts";
 import { defineTask } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { scriptedModel } from "./scripted-model.ts";
+import { eventsOf } from "./support.ts";
 
 const outlineOf = (message?: ai.UIMessage) =>
   message?.parts.map((part) => Object(part).data ?? part.type);
@@ -59,3 +60,39 @@ test.each(["chat", false] as const)("parts and metadata are saved; stream: %s", 
     ...["step-start", "reasoning", "text", "after"],
   ]);
 });
+
+test.each<[RunAgentOptions, string]>([
+  [{}, "An error occurred."],
+  [{ onError: () => "Not renamed." }, "Not renamed."],
+  [{ redactToolErrors: false }, "db-3 is down"],
+])(
+  "with %o, pages get the error of a tool as %j, and the model as it is",
+  async (options, text) => {
+    const inputSchema = z.object({});
+    const fail = (): Promise<string> => Promise.reject(new Error("db-3 is down"));
+    const child = defineTask({ name: "child", run: (_: object) => fail() });
+    const tools = {
+      plain: ai.tool({ inputSchema, execute: fail }),
+      task: taskTool(child, { description: "", inputSchema }),
+    };
+    const model = scriptedModel([["plain", "task"]]);
+    const saved: ai.UIMessage[] = [];
+    const call = { model, tools, prompt: "Rename", stopWhen: ai.isStepCount(3) };
+    const turn = defineTask({
+      name: "turn",
+      async run(_: undefined, ctx) {
+        await runAgent(ctx, call, { save: (each) => saved.push(each), ...options });
+      },
+    });
+    await using t = await testApp({ tasks: [turn, child], logger: false });
+    const handle = await turn.delay(undefined);
+    await t.until(handle.result());
+    const chunks = (await eventsOf(t.app, handle.id)).map((event) => Object(event).value);
+    for (const shown of [chunks, saved.at(-1)?.parts ?? []]) {
+      const errors = shown.flatMap((each) => Object(each).errorText ?? []);
+      expect(errors).toEqual(Array(2).fill(expect.stringContaining(text)));
+      expect(JSON.stringify(shown).includes("db-3")).toBe(options.redactToolErrors === false);
+    }
+    expect(JSON.stringify(model.doStreamCalls.at(-1)?.prompt).match(/db-3/g)).toHaveLength(2);
+  },
+);
