@@ -16,6 +16,7 @@ import { KEY_A, withKeys } from "./keys.ts";
 
 const CARD = "4111111111111111";
 const REFUSAL = "workers of charge encrypt";
+const NO_WORKER = /workers of charge encrypt, and this one has no codec.*decodeOnly/;
 const ENCRYPTS = withKeys(KEY_A);
 const DECODES = { codec: encrypt({ keys: [KEY_A], decodeOnly: true }) };
 const go = defineSignal<string>("go");
@@ -29,8 +30,8 @@ async function* cards() {
 }
 
 /** Starts a worker that publishes the task, and takes none. Returns the function that stops it. */
-async function startWorker(world: World, options: object, task = defineCharge()) {
-  const app = await world.app([task], { beat: false, ...options });
+async function startWorker(world: World, options: object) {
+  const app = await world.app([defineCharge()], { beat: false, ...options });
   await world.drive(app.createWorker({ queues: ["other"] }).start());
   return () => world.drive(app.close());
 }
@@ -125,28 +126,63 @@ test("no codec: a declared schedule is refused, also beside its task's definitio
   await world.app([defineCharge()], declaring({ allowPlain: true }));
 });
 
-test.each([
-  ["decodeOnly", DECODES, {}],
-  ["no codec", {}, {}],
-  ["no codec and new options", {}, { priority: 7 }],
-])(
-  "workers with %s end the refusal once the last that encrypts is gone",
-  async (_, next, options) => {
+test("workers with decodeOnly end the refusal once the last that encrypts is gone", async () => {
+  await using world = createWorld();
+  const enqueue = async () => (await world.app()).tasks.enqueue("charge", CARD);
+  // The second round meets definitions that the store has had before.
+  for (let round = 0; round < 2; round += 1) {
+    const stopOld = await startWorker(world, ENCRYPTS);
+    const stopNew = await startWorker(world, DECODES);
+    await world.clock.advance(120_000);
+    await expect(enqueue()).rejects.toThrow(REFUSAL);
+    await stopOld();
+    await world.clock.advance(120_000);
+    expect((await enqueue()).created).toBe(true);
+    await stopNew();
+  }
+});
+
+test.each([{}, { priority: 7 }])(
+  "no codec: a worker with %j does not start beside those that encrypt, nor after them",
+  async (options) => {
     await using world = createWorld();
-    const enqueue = async () => (await world.app()).tasks.enqueue("charge", CARD);
-    // The second round meets definitions that the store has had before.
-    for (let round = 0; round < 2; round += 1) {
-      const stopOld = await startWorker(world, ENCRYPTS);
-      const stopNew = await startWorker(world, next, defineCharge(options));
-      await world.clock.advance(120_000);
-      await expect(enqueue()).rejects.toThrow(REFUSAL);
-      await stopOld();
-      await world.clock.advance(120_000);
-      expect((await enqueue()).created).toBe(true);
-      await stopNew();
-    }
+    const stop = await startWorker(world, ENCRYPTS);
+    const mail = defineTask({ name: "mail", priority: 3, run() {} });
+    const bare = await world.app([mail, defineCharge(options)], { beat: false });
+    const refusal = { code: "INVALID_OPTIONS", message: expect.stringMatching(NO_WORKER) };
+    await expect(world.drive(bare.createWorker().start())).rejects.toMatchObject(refusal);
+    await stop();
+    await world.clock.advance(120_000);
+    await expect(world.drive(bare.createWorker().start())).rejects.toMatchObject(refusal);
+    expect(await keysWith(world.store, /definition\/mail/)).toEqual([]);
+    await world.drive((await world.app([mail])).createWorker().start());
   },
 );
+
+test("workers start at each stage of turning a codec on and off, and of a rollback", async () => {
+  await using world = createWorld();
+  let stopOld = await startWorker(world, {});
+  let old = {};
+  for (const next of [DECODES, ENCRYPTS, DECODES, {}, DECODES, ENCRYPTS, DECODES, {}]) {
+    const stopNew = await startWorker(world, next);
+    // An old worker restarts during the deploy.
+    await (await startWorker(world, old))();
+    await stopOld();
+    await world.clock.advance(61_000);
+    [old, stopOld] = [next, stopNew];
+  }
+  expect((await (await world.app()).tasks.enqueue("charge", CARD)).created).toBe(true);
+});
+
+test("after workers that encrypt, one run with decodeOnly lets a worker without a codec start", async () => {
+  await using world = createWorld();
+  await (await startWorker(world, ENCRYPTS))();
+  await expect(startWorker(world, {})).rejects.toThrow(NO_WORKER);
+  const stop = await startWorker(world, DECODES);
+  await world.clock.advance(60_000);
+  await stop();
+  await startWorker(world, {});
+});
 
 test("the flag of a worker that encrypted only briefly goes with that worker", async () => {
   await using world = createWorld();
