@@ -1,17 +1,16 @@
 /**
  * Refuses a store that the user has probably not meant:
  *
- * - With `NODE_ENV=production`, a default folder that does not exist yet, because a deployment may
- *   delete it. An existing one may have tasks, so it opens, with a warning.
+ * - With `NODE_ENV=production`, the default folder, because a deployment may delete it. One that
+ *   exists may be a developer's copy in an image.
  * - A *disputed* store, on which env files disagree: `.env.production` and the recorded files, or
  *   two files of `--env-file`.
  *
  * The *fallback* is the default folder of a process for which nobody has named a store.
  */
-import { existsSync } from "node:fs";
 import { shellWord } from "../base/text/shell-word.ts";
 import { StoreUrlError } from "../store/store-url.ts";
-import { directoryOf, STORE_NOTES } from "./default-store.ts";
+import { STORE_NOTES } from "./default-store.ts";
 
 /** The store that a process is about to open. */
 export interface ChosenStore<Store = unknown> {
@@ -23,7 +22,7 @@ export interface ChosenStore<Store = unknown> {
 /** @throws StoreUrlError (`STORE_URL`) in both cases above. */
 export function requireIntendedStore(chosen: ChosenStore, env: NodeJS.Dict<string>): void {
   refuseDisputedStore(chosen);
-  const refusal = newFolderRefusal(chosen, env);
+  const refusal = defaultFolderRefusal(chosen, env);
   if (refusal !== undefined) throw new StoreUrlError(refusal);
 }
 
@@ -34,13 +33,12 @@ export function refuseDisputedStore({ store, isFallback }: ChosenStore): void {
   if (dispute) throw new StoreUrlError(dispute.text);
 }
 
-/** The message that refuses to create the default folder; `undefined` if the store may open. */
-export function newFolderRefusal(
+/** The message that refuses the default folder; `undefined` if the store may open. */
+export function defaultFolderRefusal(
   { store, isFallback }: ChosenStore,
   env: NodeJS.Dict<string>,
 ): string | undefined {
   if (env.NODE_ENV !== "production" || !isFallback || typeof store !== "string") return undefined;
-  if (existsSync(directoryOf(store))) return undefined;
   return (
     `NODE_ENV is production, but no store is configured. ${namingAdvice(env)} To keep tasks in ` +
     `the project's folder, which a deployment may delete, set ETASK_STORE=${shellWord(store)}`

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
 
-const PRODUCTION = { NODE_ENV: "production" };
+const DEPLOYED = { DATABASE_URL: "file:./shop.db" };
 const TWO_APPS = "await (await createApp()).close(); await (await createApp()).close();";
 const WORKER = [join(ROOT, "dist/cli/main.js"), "worker", "--app"];
 const STOPS_ITS_WORKER = `
@@ -30,9 +30,8 @@ async function warningsOf(code: string, env: object, args: string[] = [], from =
 }
 
 test.each([
-  [PRODUCTION, /NODE_ENV is production.*ETASK_STORE=postgres:.*embedded:.*project\/\.etask/],
   [{ DATABASE_URL: "postgresql://shop:hunter2@127.0.0.1/shop" }, /ETASK_STORE="\$DATABASE_URL"/],
-  [{ DATABASE_URL: "file:./shop.db" }, /DATABASE_URL is set.*ETASK_STORE=postgres:/],
+  [DEPLOYED, /DATABASE_URL is set.*ETASK_STORE=postgres:.*embedded:.*project\/\.etask/],
 ])("with %j, two apps warn once and say how to choose", async (env, advice) => {
   const warnings = await warningsOf(TWO_APPS, env);
   expect(warnings).toEqual([expect.stringMatching(advice)]);
@@ -41,18 +40,18 @@ test.each([
 
 test.each([
   ["in development", TWO_APPS, {}],
-  ["with ETASK_STORE", TWO_APPS, { ...PRODUCTION, ETASK_STORE: "embedded:./.etask" }],
-  ["with store", 'await (await createApp({ store: "embedded:./.etask" })).close();', PRODUCTION],
-  ["if it is never opened, as in a build", "createApp();", PRODUCTION],
+  ["with ETASK_STORE", TWO_APPS, { ...DEPLOYED, ETASK_STORE: "embedded:./.etask" }],
+  ["with store", 'await (await createApp({ store: "embedded:./.etask" })).close();', DEPLOYED],
+  ["if it is never opened, as in a build", "createApp();", DEPLOYED],
 ])("an app does not warn %s", async (_when, code, env) => {
   expect(await warningsOf(code, env)).toEqual([]);
 });
 
 test.each(["project", "."])("a worker that starts in the folder %j warns once", async (from) => {
-  expect(await warningsOf(STOPS_ITS_WORKER, PRODUCTION, WORKER, from)).toHaveLength(1);
+  expect(await warningsOf(STOPS_ITS_WORKER, DEPLOYED, WORKER, from)).toHaveLength(1);
 });
 
 test("a worker with ETASK_STORE does not warn", async () => {
-  const env = { ...PRODUCTION, ETASK_STORE: "embedded:./.etask" };
+  const env = { ...DEPLOYED, ETASK_STORE: "embedded:./.etask" };
   expect(await warningsOf(STOPS_ITS_WORKER, env, WORKER)).toEqual([]);
 });

@@ -1,5 +1,5 @@
 /** The stores that a process with `NODE_ENV=production` refuses, at each entrance. */
-import { existsSync, mkdirSync, realpathSync, rmSync } from "node:fs";
+import { existsSync, realpathSync, rmSync } from "node:fs";
 import { expect, test } from "vitest";
 import { makeProject, type ProjectFiles } from "../cli/project.ts";
 
@@ -94,12 +94,18 @@ test("production: the setting that the refusal names opens the project's folder"
   expect([named.code, storesOf(project)]).toEqual([0, [".etask"]]);
 });
 
-test("production: an existing default folder opens", async () => {
+test("production: a default folder that has tasks opens only with the printed setting", async () => {
   await using project = await open();
-  mkdirSync(project.path(".etask"));
-  await project.node("producer.js", PRODUCTION);
-  expect((await project.etask("worker --until-empty", PRODUCTION)).code).toBe(0);
-  expect((await project.etask("tasks list", PRODUCTION)).stdout).toContain("succeeded");
+  await project.node("producer.js", { NODE_ENV: "development" });
+  const ETASK_STORE = `embedded:${realpathSync(project.path(".etask"))}`;
+  for (const it of ["producer.js", "agent.js", "worker --until-empty", "tasks list"]) {
+    expect(await refusalOf(project, it)).toContain(`set ETASK_STORE=${ETASK_STORE}`);
+  }
+  const doctor = await project.etask("doctor", PRODUCTION);
+  expect((doctor.stdout + doctor.stderr).replace(/\s+/g, " ")).toContain(NO_STORE);
+  await project.node("producer.js", { ...PRODUCTION, NEXT_PHASE: "phase-production-build" });
+  const { stdout } = await project.etask("tasks list", { ...PRODUCTION, ETASK_STORE });
+  expect(stdout.match(/pending/g)).toHaveLength(1);
 });
 
 test.each(["tasks list", "doctor"])(

@@ -227,7 +227,6 @@ describe("a monorepo with pnpm and React Router", () => {
     "frameworks: the %s server enqueues for the worker of the shared package",
     async (kind) => {
       await using worker = monorepo.startWorker();
-      // The built server runs in production, where it does not create the default folder.
       await expect.poll(() => worker.text, POLLING).toContain("worker started");
       await using server = await monorepo.startServer(kind);
       await tryRoutes(server.url, server.terminals);

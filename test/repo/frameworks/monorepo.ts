@@ -110,15 +110,20 @@ export async function createMonorepo({ folder: tools, tarball }: Frameworks): Pr
       terminals.start(["npm", "run", "worker"]);
       return terminals;
     },
-    startServer: (kind) => startServer(web, kind),
+    startServer: (kind) => startServer(web, kind, `embedded:${join(root, ".etask")}`),
     [Symbol.asyncDispose]: remove,
   };
 }
 
 /** Node starts the server itself. pnpm's launcher sets `NODE_PATH`, which hides a missing etask. */
-async function startServer(folder: string, kind: "development" | "built"): Promise<Server> {
+async function startServer(
+  folder: string,
+  kind: "development" | "built",
+  store: string,
+): Promise<Server> {
   const port = String(await freePort());
-  const terminals = new Terminals(folder, { PORT: port, HOST: "127.0.0.1" });
+  const named = kind === "built" ? { ETASK_STORE: store } : {};
+  const terminals = new Terminals(folder, { PORT: port, HOST: "127.0.0.1", ...named });
   if (kind === "built") {
     await terminals.run(["npm", "run", "build"]);
     terminals.start(["npm", "run", "start"]);
