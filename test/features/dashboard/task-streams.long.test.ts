@@ -247,7 +247,7 @@ test("a shown child reaches the parent's token, unless redact hides it in the da
   });
   await using app = await createApp({ store: "memory:", tasks: [parent, child], codec });
   await app.createWorker().start();
-  await (await parent.delay(null, { id: "a" })).result();
+  await (await parent.delay(null, { id: "a", tags: ["acme"] })).result();
   const chunksOf = async (response: Promise<Response> | Response) =>
     ((await (await response).text()).match(/(?<=^data: ).+/gm) ?? [])
       .map((data) => JSON.parse(data))

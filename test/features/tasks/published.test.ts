@@ -77,7 +77,7 @@ test("so does its codec", async () => {
   const copy = (bytes: Uint8Array) => bytes;
   const codec = { encode: copy, decode: copy };
   await start(world, {}, { codec });
-  await start(world, { queue: "new" });
+  await start(world, { queue: "new" }, { codec: { decode: copy } });
   await start(world, {}, { codec });
   expect(await stored(world)).toMatchObject({ queue: "new", codec: 1 });
 });
