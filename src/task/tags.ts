@@ -12,7 +12,8 @@
  */
 import { EtaskError, InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
-import type { TaskSettings } from "./records/records.ts";
+import { hasCallersId } from "./records/position.ts";
+import type { SpecRecord, TaskSettings } from "./records/records.ts";
 
 const TAGS_MAX = 8;
 const TAG_LENGTH_MAX = 200;
@@ -151,6 +152,11 @@ export function mayJoin(call: Tagged, task: Tagged): boolean {
   const covers = ({ tags }: Tagged, { definedTags = [] }: Tagged) =>
     definedTags.every((tag) => tags?.includes(tag));
   return !task.tags || (covers(call, task) && covers(task, call));
+}
+
+/** Whether a task may be one tenant's, although another tenant has chosen the same id. */
+export function hasTagsAndChosenId(spec: SpecRecord): boolean {
+  return (spec.tags ?? []).length > 0 && hasCallersId(spec);
 }
 
 /** Whether a tag has the form of those that the chat handler gives to the turns of a chat. */

@@ -28,12 +28,13 @@ import { requireId } from "../../task/keys/names.ts";
 import { type Located, locateTask } from "../../task/read/locate-task.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
+import { hasTagsAndChosenId } from "../../task/tags.ts";
 import type { LiveSource } from "../live.ts";
 import { streamFrames } from "../stream-frames.ts";
 import { answerApproval } from "./approval.ts";
 import { followedTask, REQUESTED } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
-import { needsTagInToken, warnOfTagMissing } from "./needed-tag.ts";
+import { warnOfTagMissing } from "./needed-tag.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody, streamRefusalOf } from "./refusal.ts";
 
 /** A request of a browser, with the content of its token. */
@@ -235,8 +236,9 @@ function narrowGrant(
   const idMeansTaskSince = task.id === grantedId ? enqueuedAt : found.requestedAt;
   const signedAt = grant.at ?? Number.POSITIVE_INFINITY;
   if (idMeansTaskSince === undefined || idMeansTaskSince > signedAt) return undefined;
-  if (requiredTag === undefined && needsTagInToken(spec)) {
-    warnOfTagMissing(app, spec);
+  // A call with `tx` or from SQL returns before it learns that its id is another tenant's.
+  if (requiredTag === undefined && hasTagsAndChosenId(spec)) {
+    warnOfTagMissing(app, task);
     return undefined;
   }
   return { ...grant, id: task.id, at: spec.createdAt };
