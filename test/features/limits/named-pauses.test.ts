@@ -32,6 +32,20 @@ test.each([
   expect(pauses).toEqual(expected);
 });
 
+test.each(["Zoë & Co", "text:YQ", "x".repeat(2_000)])(
+  "pausesLimit: a key that is stored encoded is paused too (%#)",
+  async (tenant) => {
+    const error = await responseError(busy());
+    const run = () => Promise.reject(error);
+    const call = defineTask<string>({ name: "call", limit: LIMITS.tenant, run });
+    await using t = await testApp({ tasks: [call], logger: false });
+    await t.until((await call.delay(tenant)).settle());
+    const { id } = await call.delay(tenant);
+    await t.skip("30s");
+    expect((await t.app.tasks.get(id))?.state).toBe("pending");
+  },
+);
+
 test("responseError: only a busy service with Retry-After pauses a limit", async () => {
   expect(await responseError(busy())).toMatchObject({
     message: "The server returned 429 Too Many Requests: Slow down",

@@ -3,6 +3,7 @@ import { publish } from "../../../base/events/events.ts";
 import { Limits } from "../../../broker/limits.ts";
 import type { Store } from "../../../store/store.ts";
 import { hintsOf } from "../../../task/failure.ts";
+import { keyText } from "../../../task/keys/key-text.ts";
 import type { SpecRecord } from "../../../task/records/records.ts";
 
 /** Shorter pauses are over before other workers learn of them. */
@@ -34,7 +35,11 @@ export async function pauseLimit(
   if (!pausesLimit || !limit || retryAfterMs < PAUSE_MS_MIN) return false;
   const { name, key } = limit;
   const reason = `Requested by the service that task ${id} called`;
-  const options = { for: Math.ceil(retryAfterMs), reason, ...(key !== undefined && { key }) };
+  const options = {
+    for: Math.ceil(retryAfterMs),
+    reason,
+    ...(key !== undefined && { key: keyText(key) }),
+  };
   const paused = new Limits(store, runtime).pause(name, options);
   return paused.then(
     () => true,
