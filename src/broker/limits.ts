@@ -19,7 +19,7 @@ import { limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
-import type { LimitNumber, LimitSettings } from "../task/records/limit-record.ts";
+import type { LimitNumber, LimitPause, LimitSettings } from "../task/records/limit-record.ts";
 import { settingsOfAwaited } from "./limits/awaited-limit.ts";
 import {
   changeLimit,
@@ -176,10 +176,7 @@ export class Limits {
       if (!before) throw notFound(name);
       if (storedKey !== "") requireKeyed(name, storedKey, before);
       const at = this.#runtime.clock.now();
-      // Pauses are stored by key, with "" for the whole limit. Expired ones are dropped here.
-      const pauses = Object.fromEntries(
-        Object.entries(before.paused ?? {}).filter(([, pause]) => endOfPause(pause) > at),
-      );
+      const pauses = keptPauses(before, at);
       const current = Object.hasOwn(pauses, storedKey) ? pauses[storedKey] : undefined;
       if (current && ms !== undefined && endOfPause(current) >= at + ms) return before;
       const pause = { at, ...(ms !== undefined && { until: at + ms }), ...why };
@@ -260,6 +257,16 @@ function notFound(limit: string): LimitNotFoundError {
     `There is no limit ${limit}. An app stores its limits when it opens. To see them, run: ` +
       "etask limits list",
   );
+}
+
+/**
+ * The pauses that stay stored, by key, with "" for the whole limit. If there is room, one that has
+ * ended stays for as long as it has lasted, to explain the age of its tasks (`why/party-waits.ts`).
+ */
+function keptPauses({ paused = {} }: LimitSettings, now: number): Record<string, LimitPause> {
+  const all = Object.entries(paused);
+  const extraMs = (pause: LimitPause) => (all.length < KEYS_MAX ? endOfPause(pause) - pause.at : 0);
+  return Object.fromEntries(all.filter(([, pause]) => endOfPause(pause) + extraMs(pause) > now));
 }
 
 function requireFewKeys<T>(members: Readonly<Record<string, T>>): Readonly<Record<string, T>> {

@@ -16,6 +16,7 @@ import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { sampleSize } from "../store/sampling.ts";
+import { readPublished } from "../task/enqueue/published-definition.ts";
 import { followedTasks } from "../task/read/followed.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -93,7 +94,12 @@ export async function checkDurations(
   );
   const unknown = await checkUnknownTypes(context, work.workers, { due, more }, tasks);
   const held = await checkHeldCalls(context, [...tasks, ...ofRunning.inTime], work.running.tasks);
-  const findings = [...found, ...held, ...unknown, ...slowdowns(timesByType, now)];
+  const slower = await mapConcurrent(slowdowns(timesByType, now), async (finding) => {
+    // The speed of a third party is not the application's problem.
+    const definition = await readPublished(store, finding.subject?.name ?? "");
+    return definition?.thirdParty ? undefined : finding;
+  });
+  const findings = [...found, ...held, ...unknown, ...slower];
   return { findings: findings.filter((finding) => finding !== undefined), tasks };
 }
 

@@ -5,6 +5,7 @@
  */
 import { readLimit } from "../broker/limits/limit-settings.ts";
 import { loweredByHand } from "../broker/limits/lowered.ts";
+import { waitsForParty } from "../broker/why/party-waits.ts";
 import type { WhyReason } from "../broker/why/reason.ts";
 import { BACKLOG_MS, IDLE_MS, LIMITED_MS, type Rule } from "../broker/why/rules.ts";
 import type { Store } from "../store/store.ts";
@@ -17,6 +18,7 @@ import type { Group } from "./task-groups.ts";
 /**
  * A stalled group is always reported. A group held by a limit is reported after its first task's
  * `warnAfter`, or else after an hour, but like any other backlog if a person has lowered the limit.
+ * A wait for a third party is never reported.
  */
 export async function hasWaitedTooLong(
   { store, now }: CheckContext,
@@ -29,6 +31,7 @@ export async function hasWaitedTooLong(
   const isWithinRule = waitedMs < (idle ? IDLE_MS : rule.afterMs);
   if (isWithinRule && !rule.isLimit) return false;
   const task = await readOutline(store, first);
+  if (task && waitsForParty(task, reason)) return false;
   const isLimited = rule.isLimit || (task && wasDelayedByLimit(task, group));
   if (!isLimited || waitedMs >= (task?.spec.warnMs ?? LIMITED_MS)) return true;
   if (!task || waitedMs < (idle ? IDLE_MS : BACKLOG_MS)) return false;

@@ -8,6 +8,7 @@
 export interface Marks {
   readonly labelField?: string;
   readonly ownWorker?: 1;
+  readonly thirdParty?: 1;
 }
 
 /** Registered, so that all copies of etask in a process agree on it. */

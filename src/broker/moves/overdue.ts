@@ -19,7 +19,6 @@ import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, hasBegun, isUndoing } from "../../task/records/current.ts";
 import { toEnded } from "../../task/records/next-state.ts";
-import type { SpecRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
 import type { EndedState } from "../../task/records/state-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
@@ -54,14 +53,14 @@ export function overdueState(task: StoredTask, now: number): Overdue | undefined
       if (!hasBegun(current) && hasPassed(spec.expiresAt)) {
         return { to: "expired", why: "it was not started in time", fields: {} };
       }
-      return hasPassed(deadlineOf(spec, current)) ? totalTimeoutEnd(spec) : undefined;
+      return hasPassed(deadlineOf(spec, current)) ? totalTimeoutEnd(task) : undefined;
     case "running":
       if (cancel && hasPassed(cancel.at + cancel.graceMs + FORCE_MS)) {
         const facts = { cancel: { ...cancelFacts(cancel), forced: true } };
         return { to: "cancelled", why: "its handler did not stop after a cancel", fields: facts };
       }
       return hasPassed(spec.deadlineAt && spec.deadlineAt + FORCE_MS)
-        ? totalTimeoutEnd(spec)
+        ? totalTimeoutEnd(task)
         : undefined;
     default:
       return undefined;
@@ -79,15 +78,20 @@ export function forceAt({ spec, cancel }: StoredTask, now: number): number | und
   return Number.isFinite(next) ? next : undefined;
 }
 
-function totalTimeoutEnd({ totalMs = 0 }: SpecRecord): Overdue {
-  return { to: "failed", why: "it exceeded its total timeout", fields: totalTimeout(totalMs) };
+function totalTimeoutEnd({ spec, state }: StoredTask): Overdue {
+  const hasOwnFault = state?.state === "running" || (state?.error && !state.error.noAlert);
+  const fields = totalTimeout(spec.totalMs ?? 0, Boolean(spec.thirdParty && !hasOwnFault));
+  return { to: "failed", why: "it exceeded its total timeout", fields };
 }
 
 /** The error and reason of a task that exceeded its total timeout. */
-export function totalTimeout(totalMs: number): { error: TaskFailure; reason: "total-timeout" } {
+export function totalTimeout(
+  totalMs: number,
+  noAlert: boolean,
+): { error: TaskFailure; reason: "total-timeout" } {
   const message = `The task had not ended ${totalMs} ms after it was ready (totalTimeout).`;
   return {
-    error: { name: "TimeoutError", code: "ATTEMPT_TIMEOUT", message },
+    error: { name: "TimeoutError", code: "ATTEMPT_TIMEOUT", message, ...(noAlert && { noAlert }) },
     reason: "total-timeout",
   };
 }
@@ -127,6 +131,7 @@ export async function endOverdue(
   // `holdingPermits` leaves the task's limit permits taken if a call at an agent still needs them.
   const [result] = await store.commit([await holdingPermits(store, task, part)]);
   if (!result?.applied) return false;
-  publish("etask:task:overdue", { id, state: overdue.to, why: overdue.why });
+  const routine = overdue.fields.error?.noAlert && { routine: true as const };
+  publish("etask:task:overdue", { id, state: overdue.to, why: overdue.why, ...routine });
   return true;
 }

@@ -27,6 +27,7 @@ import { isRebooting } from "../nodes/reboots.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import type { WorkView } from "../queues/work-view.ts";
 import { holdersOf } from "./limit-holders.ts";
+import { waitsForParty } from "./party-waits.ts";
 import { because, type RedactTask, type WhyCode, type WhyReason, withError } from "./reason.ts";
 import { GRACE_MS, needsAction } from "./rules.ts";
 import { allowanceOf } from "./too-long.ts";
@@ -141,7 +142,8 @@ export class HoldUpSearch {
   /** A pending task is a hold-up if it is paused or cannot start. Else its limits are followed. */
   async #holdUpOfPending(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
     const reasons = await this.obstaclesTo(task);
-    const reason = reasons.find((each) => needsAction(each) || PAUSES.includes(each.code));
+    const isPause = (each: WhyReason) => PAUSES.includes(each.code) && !waitsForParty(task, each);
+    const reason = reasons.find((each) => needsAction(each) || isPause(each));
     const since = task.state?.at ?? task.spec.dueAt ?? task.spec.createdAt;
     if (reason) return { task, reason, blocks: this.#isPastGrace(since) };
     return firstBlocking(reasons, (each) => this.behindLimit(task, each, depth));

@@ -58,7 +58,8 @@ function byWarnAfter(code: Allowance["code"], since: number, ms: number): Allowa
  */
 function learnedAllowance(task: StoredTask, types: TimesByType): Allowance | undefined {
   const { spec, state } = task;
-  if (!state) return undefined;
+  // A third party may take the task's whole timeout.
+  if (!state || (spec.thirdParty && state.state === "running")) return undefined;
   const perAttempt = usualTime(types, spec.name, "ran");
   if (state.state === "running") {
     return byUsualTime("running", lastProgressAt(task), perAttempt, spec.timeout?.hardMs);

@@ -85,6 +85,19 @@ export function createAddressGuard(allowed: readonly string[]): AddressGuard {
   };
 }
 
+/**
+ * The option `allowPrivate` as a guard, and whether it allows every address.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the entry that is not allowed.
+ */
+export function resolveAllowPrivate(given: boolean | readonly string[] = false): {
+  readonly guard: AddressGuard;
+  readonly allowAll: boolean;
+} {
+  const guard = createAddressGuard(typeof given === "boolean" ? [] : given);
+  return { guard, allowAll: given === true };
+}
+
 /** Adds an IP address or a network such as `10.1.0.0/16`; false when the entry is neither. */
 export function addNetwork(networks: BlockList, entry: unknown): boolean {
   const [, network = "", prefix] = /^([\d.]+|[\da-f:.]+)(?:\/(\d{1,3}))?$/i.exec(`${entry}`) ?? [];

@@ -8,7 +8,7 @@
  */
 import type { buildConnector } from "undici";
 import { type AddressGuard, guardedLookup, requireConnected } from "./address-guard.ts";
-import { HttpRefusedAddressError } from "./http-errors.ts";
+import { asSetupError, HttpRefusedAddressError } from "./http-errors.ts";
 import { HTTP_1, type Undici } from "./undici-parts.ts";
 
 /**
@@ -63,9 +63,9 @@ export async function requireConnectorUsed(undici: Undici, signal: AbortSignal):
     // The trial always fails; only `isUsed` matters.
   }
   if (isUsed) return;
-  throw new HttpRefusedAddressError(
+  const message =
     "Nothing was sent, because the guard against private addresses is not in effect: the package " +
-      "undici has been replaced by one that ignores etask's connector. Remove the alias or mock " +
-      "of undici, or run this worker on Node.",
-  );
+    "undici has been replaced by one that ignores etask's connector. Remove the alias or mock " +
+    "of undici, or run this worker on Node.";
+  throw asSetupError(new HttpRefusedAddressError(message));
 }

@@ -8,9 +8,11 @@ import type { buildConnector, Dispatcher } from "undici";
 import { EtaskError } from "../../base/errors.ts";
 import { packageRequire } from "../../base/package-folder.ts";
 import { readBytes, readExcerpt } from "../../base/text/body.ts";
+import { VERSION } from "../../base/version.ts";
 import { type AddressGuard, addNetwork, hostOf, requireAdmitted } from "./address-guard.ts";
 import { guardedConnector, requireConnectorUsed } from "./guarded-connector.ts";
 import {
+  asSetupError,
   HttpBadResponseError,
   HttpBodyTooLargeError,
   HttpUnreachableError,
@@ -53,6 +55,9 @@ export interface HttpClientOptions {
   /** Also after decompression. With 0, the body is neither awaited nor read. */
   readonly responseBytesMax: number;
 }
+
+/** The value of `User-Agent` in the requests of tasks. */
+export const USER_AGENT: string = `etask/${VERSION}`;
 
 const CONNECT_TIMEOUT_MS = 10_000;
 
@@ -232,8 +237,8 @@ function proxyIn(name: string): string {
   const url = text === "" || text.includes("://") ? text : `http://${text}`;
   if (url === "" || URL.canParse(url)) return url;
   // The value is not shown, because it may contain a password.
-  throw new HttpUnreachableError(
+  const message =
     `The variable ${name.toUpperCase()} of the worker's environment must name a proxy, such as ` +
-      "http://proxy.example:3128.",
-  );
+    "http://proxy.example:3128.";
+  throw asSetupError(new HttpUnreachableError(message));
 }

@@ -1,3 +1,4 @@
+import { STATUS_CODES } from "node:http";
 import { EtaskError } from "../../base/errors.ts";
 import type { FailureHints } from "../../task/failure.ts";
 
@@ -45,6 +46,24 @@ const RETRYABLE: ReadonlySet<number> = new Set([202, 408, 425, 429]);
 /** Whether a later request may get a different answer. */
 export function isRetryable(status: number): boolean {
   return status >= 500 || RETRYABLE.has(status);
+}
+
+/** A status for messages, as in `404 Not Found`. */
+export function statusText(status: number): string {
+  return `${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
+}
+
+const SETUP_ERRORS = new WeakSet<object>();
+
+/** Notes that an error is caused by the worker's set-up, whichever server it was to call. */
+export function asSetupError(error: Error): Error {
+  SETUP_ERRORS.add(error);
+  return error;
+}
+
+/** Whether {@link asSetupError} has noted this error. */
+export function isSetupError(error: unknown): boolean {
+  return SETUP_ERRORS.has(Object(error));
 }
 
 /** No complete answer came: no connection, a broken one, or too long a silence. Worth a retry. */

@@ -12,7 +12,7 @@ import {
   shown,
 } from "../../base/values/options.ts";
 import { requireSchema, TASK_OPTIONS, type TaskDefinition } from "../../task/define/task-kind.ts";
-import { type AddressGuard, createAddressGuard } from "./address-guard.ts";
+import { type AddressGuard, resolveAllowPrivate } from "./address-guard.ts";
 import { isHttp } from "./exchange.ts";
 import { SIGNATURE_HEADER } from "./signature.ts";
 import { beforePath } from "./url-secrets.ts";
@@ -151,7 +151,7 @@ export function resolveHttpOptions<Parsed, Out, In>(
 ): ResolvedHttpOptions {
   requireKnownKeys("httpTask", given, OPTIONS);
   const { url, method, headers = {}, body, ...others } = given;
-  const { output, allowPrivate = false, redirects, responseBytesMax, ...more } = others;
+  const { output, allowPrivate, redirects, responseBytesMax, ...more } = others;
   const { responseTimeout, sign, poll, ...definition } = more;
   requireSchema(output, "output");
   if (body !== undefined && typeof body !== "function") {
@@ -165,8 +165,7 @@ export function resolveHttpOptions<Parsed, Out, In>(
     method: requireOneOf("method", method ?? "POST", HTTP_METHODS),
     headers: typeof headers === "function" ? headers : requireHeaders(headers),
     body,
-    guard: createAddressGuard(typeof allowPrivate === "boolean" ? [] : allowPrivate),
-    allowAll: allowPrivate === true,
+    ...resolveAllowPrivate(allowPrivate),
     redirects: requireInteger("redirects", redirects ?? 5, 0, REDIRECTS_LIMIT),
     responseBytesMax: wholeBytes("responseBytesMax", bytesMax, 1, RESPONSE_BYTES_LIMIT),
     responseTimeoutMs: durationMs("responseTimeout", responseTimeout ?? "5m", 1, DAY_MS),

@@ -14,7 +14,6 @@
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { encodePayload } from "../../base/values/payload.ts";
-import { VERSION } from "../../base/version.ts";
 import {
   type BaseTask,
   defineTask,
@@ -23,7 +22,7 @@ import {
 } from "../../task/define/task-kind.ts";
 import { computed } from "../computed.ts";
 import { exchange } from "./exchange.ts";
-import { HttpClient, type HttpRequest } from "./http-client.ts";
+import { HttpClient, type HttpRequest, USER_AGENT } from "./http-client.ts";
 import {
   type HttpTaskOptions,
   type ResolvedHttpOptions,
@@ -116,7 +115,7 @@ function ownHeaders(context: TaskContext & HttpContextFields): Record<string, st
   return {
     accept: "application/json, text/*;q=0.9, */*;q=0.1",
     "accept-encoding": "identity",
-    "user-agent": `etask/${VERSION}`,
+    "user-agent": USER_AGENT,
     "idempotency-key": context.isKeyed ? context.idempotencyKey : id,
     "etask-attempt": `${attempt}`,
     "etask-fence": `${fence}`,

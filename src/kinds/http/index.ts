@@ -17,3 +17,5 @@ export type {
 export { httpTask } from "./http-task.ts";
 export { type ResponseErrorOptions, responseError } from "./response-error.ts";
 export { verifySignature } from "./signature.ts";
+export type { WebhookEndpoint, WebhookInput, WebhookTaskOptions } from "./webhook-options.ts";
+export { type WebhookResult, webhookTask } from "./webhook-task.ts";

@@ -1,6 +1,5 @@
 /** Turns the final response of an HTTP task into the task's result, or into an error. */
 import { isUtf8 } from "node:buffer";
-import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { messageOf } from "../../base/errors.ts";
 import { lenientBodyText, textIn } from "../../base/text/body-text.ts";
@@ -12,6 +11,7 @@ import {
   HttpBadResponseError,
   HttpStatusError,
   isRetryable,
+  statusText,
 } from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";
 import { describeRequest, withoutPath } from "./url-secrets.ts";
@@ -97,8 +97,8 @@ function statusError(answer: HttpAnswer, now: number): HttpStatusError {
   const text = lenientBodyText(answer.body, answer.header("content-type") ?? "");
   const body = withoutPath(text, answer.request.url).trim().slice(0, EXCERPT_LENGTH_MAX);
   const suffix = body === "" ? "." : `: ${body}`;
-  const statusText = `${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
-  return new HttpStatusError(`${describeRequest(answer.request)} returned ${statusText}${suffix}`, {
+  const said = `${describeRequest(answer.request)} returned ${statusText(status)}`;
+  return new HttpStatusError(`${said}${suffix}`, {
     status,
     body,
     retryAfterMs: retryAfterMs(answer.header, now),

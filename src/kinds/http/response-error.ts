@@ -1,9 +1,8 @@
-import { STATUS_CODES } from "node:http";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { lenientBodyText } from "../../base/text/body-text.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
-import { EXCERPT_LENGTH_MAX, HttpStatusError } from "./http-errors.ts";
+import { EXCERPT_LENGTH_MAX, HttpStatusError, statusText } from "./http-errors.ts";
 import { retryAfterMs } from "./retry-after.ts";
 import { withoutPath } from "./url-secrets.ts";
 
@@ -44,7 +43,7 @@ export async function responseError(
   const text = await beginningOf(response);
   const body = (url ? withoutPath(text, url) : text).trim().slice(0, EXCERPT_LENGTH_MAX);
   const from = url?.origin ?? "The server";
-  const said = `${from} returned ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
+  const said = `${from} returned ${statusText(status)}`;
   const details = { status, body, retryAfterMs: waitMs, pausesLimit };
   return new HttpStatusError(body === "" ? `${said}.` : `${said}: ${body}`, details);
 }

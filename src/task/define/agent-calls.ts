@@ -21,13 +21,15 @@ export interface RpcContextFields {
   readonly calls: AgentCalls;
 }
 
-/** An additional field of the context, for HTTP tasks. */
+/** Additional fields of the context, for HTTP tasks. */
 export interface HttpContextFields {
   /**
    * Whether the task's HTTP request carries its idempotency key, not its id. That holds for a
    * workflow's step, and for a task that got another input after it had begun.
    */
   readonly isKeyed?: boolean;
+  /** When the task was enqueued, in milliseconds since the epoch. No retry changes it. */
+  readonly taskCreatedAt?: number | undefined;
 }
 
 /** What an attempt knows about its call to an agent that records its calls. */

@@ -35,6 +35,8 @@ export interface PublishedOptions {
   readonly onFailed?: number;
   /** 1 if its tasks are jobs of `etask/bullmq`. */
   readonly ownWorker?: number;
+  /** 1 if its tasks are webhooks; see `records/third-party.ts`. */
+  readonly thirdParty?: number;
 }
 
 /** The record at `definition/{name}`. */
@@ -57,6 +59,7 @@ export const decodePublished: Decoder<PublishedDefinition> = decoder(COMMON, {
   codec: "number?",
   onFailed: "number?",
   ownWorker: "number?",
+  thirdParty: "number?",
   hash: "text",
   superseded: "texts",
   at: "number",
@@ -78,6 +81,7 @@ export function optionsToPublish(task: TaskOptions, encodes: boolean): Published
     ...(encodes && { codec: 1 }),
     ...(task.onFailed && { onFailed: 1 }),
     ...(marksOf(task)?.ownWorker && { ownWorker: 1 }),
+    ...(marksOf(task)?.thirdParty && { thirdParty: 1 }),
   };
 }
 

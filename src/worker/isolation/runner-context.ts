@@ -89,6 +89,7 @@ export class RunnerContext {
       attempt,
       fence,
       isKeyed,
+      taskCreatedAt: call.createdAt,
       schedule: call.schedule,
       get tick() {
         return call.tickMs === undefined ? undefined : new Date(call.tickMs);

@@ -72,6 +72,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["commandTask", { name: "a", command: "true" }, BAD],
     ["httpTask", { name: "a", url, ...BAD }],
     ["httpTask", { name: "a", url }, BAD],
+    ["webhookTask", { name: "a", endpoint: () => undefined, ...BAD }],
     ["grpcTask rpcTask serveAgent", { name: "a", ...BAD }],
     ["method", { run, ...BAD }],
     ["createDashboard createMetrics createProbe createTaskFeed serveProbe", APP, BAD],

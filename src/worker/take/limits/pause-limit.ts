@@ -4,7 +4,9 @@ import { Limits } from "../../../broker/limits.ts";
 import type { Store } from "../../../store/store.ts";
 import { hintsOf } from "../../../task/failure.ts";
 import { keyText } from "../../../task/keys/key-text.ts";
+import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../../task/records/records.ts";
+import { partyLimitOf } from "../../../task/records/third-party.ts";
 
 /** Shorter pauses are over before other workers learn of them. */
 const PAUSE_MS_MIN = 10;
@@ -21,14 +23,13 @@ const PAUSE_MS_MIN = 10;
 export async function pauseLimit(
   store: Store,
   runtime: Runtime,
-  { id, limits = [] }: SpecRecord,
+  spec: SpecRecord,
   thrown: unknown,
 ): Promise<boolean> {
+  const { id, limits = [] } = spec;
   const { pausesLimit, retryAfterMs = 0 } = hintsOf(thrown);
   const isNamed = typeof pausesLimit === "string";
-  const limit = isNamed
-    ? limits.find(({ name }) => name === pausesLimit)
-    : (limits.findLast(({ kind }) => kind === "starts") ?? limits.at(-1));
+  const limit = isNamed ? limits.find(({ name }) => name === pausesLimit) : defaultLimitOf(spec);
   if (isNamed && !limit) {
     publish("etask:limit:unknown", { id, limit: pausesLimit, option: "pausesLimit" });
   }
@@ -45,4 +46,10 @@ export async function pauseLimit(
     () => true,
     () => false,
   );
+}
+
+function defaultLimitOf(spec: SpecRecord): LimitRecord | undefined {
+  // One customer's server must not pause a limit that the others share.
+  if (spec.thirdParty) return partyLimitOf(spec);
+  return spec.limits?.findLast(({ kind }) => kind === "starts") ?? spec.limits?.at(-1);
 }
