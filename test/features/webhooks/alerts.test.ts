@@ -11,7 +11,9 @@ import { eventFor, openCustomers, SECRET } from "./customers.ts";
 
 const eventsFor = (endpoint: string, count: number) => Array(count).fill(eventFor(endpoint));
 
-test("webhooks: three days behind a dead endpoint run onFailed, and raise no alert", async () => {
+test("webhooks: three days behind a dead endpoint run onFailed, and raise no alert", {
+  tags: "long",
+}, async () => {
   await using customers = await openCustomers({ limit: { unfinished: 1 } });
   const { t, deliver, failures, findings, loudLines, lookups } = customers;
   await deliver.delayMany([eventFor("ep_410"), ...eventsFor("ep_500", 3)]);
@@ -24,7 +26,7 @@ test("webhooks: three days behind a dead endpoint run onFailed, and raise no ale
   expect(loudLines).toEqual([]);
 });
 
-test("webhooks: nor do tasks that were never tried, however they were enqueued", async () => {
+test("webhooks: tasks that were never tried raise no alert, however they were enqueued", async () => {
   await using customers = await openCustomers({
     limit: { unfinished: 1 },
     answer: (_request, response) => response.writeHead(503, { "retry-after": "86400" }).end(),
@@ -46,7 +48,9 @@ test("webhooks: nor do tasks that were never tried, however they were enqueued",
   expect(loudLines).toEqual([]);
 });
 
-test("webhooks: hanging endpoints neither fill the slots nor raise an alert", async () => {
+test("webhooks: hanging endpoints neither fill the slots nor raise an alert", {
+  tags: "long",
+}, async () => {
   await using customers = await openCustomers({ app: { worker: { concurrency: 2 } } });
   const { t, deliver, findings, loudLines, passSeconds } = customers;
   // These give the type a usual time, beside which the timeouts are a slowdown.
@@ -63,6 +67,18 @@ test("webhooks: hanging endpoints neither fill the slots nor raise an alert", as
     expect(await findings()).toEqual([]);
   }
   expect(loudLines).toEqual([]);
+});
+
+test("webhooks: the time of a pause does not count as a wait for a slot", async () => {
+  await using customers = await openCustomers({ app: { worker: { concurrency: 1 } } });
+  const { deliver, findings, lookups, passSeconds } = customers;
+  await deliver.delayMany(eventsFor("hang1", 2));
+  await passSeconds(310);
+  // These hold the slot when the first pause ends, and one of them stores a pause of its own.
+  await deliver.delayMany([eventFor("hang2"), eventFor("hang3")], { priority: 9 });
+  await passSeconds(20);
+  expect(lookups.map(({ id }) => id).sort()).toEqual(["hang1", "hang2", "hang3"]);
+  expect(await findings()).toEqual([]);
 });
 
 test("webhooks: a workflow that waits for a paused endpoint is not stuck", async () => {
