@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { webhookTask } from "../../../src/kinds/http/index.ts";
 
+import { createMetrics } from "../../../src/metrics/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { failureOf, run } from "../../support/attempt.ts";
 import { eventFor, openCustomers, SECRET } from "./customers.ts";
@@ -67,6 +68,19 @@ test("webhooks: hanging endpoints neither fill the slots nor raise an alert", {
     expect(await findings()).toEqual([]);
   }
   expect(loudLines).toEqual([]);
+});
+
+test("webhooks: the metrics of the alert rules leave out what endpoints cause", async () => {
+  await using customers = await openCustomers();
+  const { t, deliver, passSeconds } = customers;
+  using metrics = createMetrics(t.app, { clock: t.clock });
+  await deliver.delayMany([eventFor("ep_410"), ...eventsFor("hang", 2)]);
+  await passSeconds(60);
+  const lines = (await metrics.text()).split("\n");
+  expect(lines).toContain('etask_routine_failures_total{queue="default",task="webhook"} 1');
+  expect(lines).toContain('etask_queue_waiting{queue="default"} 2');
+  expect(lines).toContain('etask_queue_oldest_seconds{queue="default"} 0');
+  expect(lines.filter((line) => line.startsWith("etask_findings{"))).toEqual([]);
 });
 
 test("webhooks: the time of a pause does not count as a wait for a slot", async () => {
