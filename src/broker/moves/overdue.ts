@@ -131,7 +131,6 @@ export async function endOverdue(
   // `holdingPermits` leaves the task's limit permits taken if a call at an agent still needs them.
   const [result] = await store.commit([await holdingPermits(store, task, part)]);
   if (!result?.applied) return false;
-  const routine = overdue.fields.error?.noAlert && { routine: true as const };
-  publish("etask:task:overdue", { id, state: overdue.to, why: overdue.why, ...routine });
+  publish("etask:task:overdue", { id, state: overdue.to, why: overdue.why });
   return true;
 }
