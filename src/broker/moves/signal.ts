@@ -29,7 +29,7 @@ import { type Decision, taskAsRead } from "../../task/changes/change.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import type { ActionOptions } from "../../task/define/action-options.ts";
 import type { SendSignalOptions, Signal } from "../../task/define/signal.ts";
-import { TaskEndedError } from "../../task/failure.ts";
+import { TaskEndedError, TaskNotFoundError } from "../../task/failure.ts";
 import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
 import {
@@ -47,10 +47,9 @@ import type { UnreadSignalRecord } from "../../task/records/signal-records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { NEWEST, WITH_STEPS } from "../../task/records/task-format.ts";
-import { isCallbackSignal } from "../../task/steps/callback-token.ts";
+import { requireSentSignalName } from "../../task/steps/callback-token.ts";
 import { deleteDiscarded } from "../../task/steps/discarded-signals.ts";
 import { refuseForgottenAsks } from "../../task/steps/open-asks.ts";
-import { requireSignalName } from "../../task/steps/step-names.ts";
 import type { PlainGuard } from "../definitions/plain-guard.ts";
 import { whoAndWhy } from "./cancel.ts";
 import { notificationWrite, wakeWrites } from "./parent-update.ts";
@@ -69,6 +68,8 @@ export interface SentSignal {
   readonly asks?: true;
   /** It comes from `signalOrStart`. */
   readonly starts?: true;
+  /** It comes from an event. */
+  readonly byEvent?: true;
 }
 
 /** The key of the record which shows that a signal with this name and id was accepted. */
@@ -87,12 +88,7 @@ export function signalOf(
   options: SendSignalOptions,
   bytesMax: BytesMax,
 ): SentSignal {
-  const name = requireSignalName(typeof signal === "string" ? signal : Object(signal).name);
-  if (isCallbackSignal(name)) {
-    throw new InvalidOptionsError(
-      `The signal ${name} belongs to a callback. Pass its token to app.callbacks.complete.`,
-    );
-  }
+  const name = requireSentSignalName(signal);
   requireKnownKeys("signal", options, ["id", "by", "reason", "tx"]);
   const { id } = options;
   if (id !== undefined && (typeof id !== "string" || id === "" || id.length > ID_LENGTH_MAX)) {
@@ -113,6 +109,8 @@ export function signalOf(
 interface SendingOptions {
   readonly extras?: Extras | undefined;
   readonly plainGuard?: PlainGuard | undefined;
+  /** If it returns false for the task with this id, the task counts as missing. */
+  readonly isMeant?: ((task: StoredTask) => boolean) | undefined;
 }
 
 /**
@@ -127,7 +125,7 @@ export async function sendSignal(
   nextSequence: IdSource,
   id: string,
   signal: SentSignal,
-  { extras, plainGuard }: SendingOptions,
+  { extras, plainGuard, isMeant }: SendingOptions,
 ): Promise<Revision> {
   const { name, id: signalId } = signal;
   const sequence = nextSequence();
@@ -137,6 +135,7 @@ export async function sendSignal(
   // have been sent before the first try, so that try saves the read.
   let mayBeStored = hasId;
   const decide = async (task: StoredTask): Promise<Decision<Revision | undefined>> => {
+    if (isMeant?.(task) === false) throw new TaskNotFoundError(id);
     const earlier = mayBeStored
       ? await readSentAfterPurge(store, sentRecordKey, task.spec)
       : undefined;
@@ -192,7 +191,7 @@ export function signalWrites(
   signal: SentSignal,
   { at, sequence }: { readonly at: number; readonly sequence: string },
 ): { readonly key: string; readonly writes: readonly Write[] } {
-  const { name, value, asks, starts } = signal;
+  const { name, value, asks, starts, byEvent } = signal;
   // Signals are read in the order of their sequences, which normally begin with a time. This one
   // begins with the revision at which the task was read, so the senders' clocks do not matter.
   const key = unreadSignalKey(id, name, sequenceWithin(sequenceFloor(readRevision), sequence));
@@ -201,6 +200,7 @@ export function signalWrites(
     at,
     ...(asks && { ask: digestOfSent(signal) }),
     ...(starts && { starts: 1 }),
+    ...(byEvent && { event: 1 }),
   };
   const writes: Write[] = [put(key, WITH_STEPS.encode(record))];
   if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));

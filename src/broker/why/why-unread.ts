@@ -3,7 +3,7 @@ import { firstFew } from "../../base/text/first-few.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { readUnread } from "../../task/steps/unread-signals.ts";
+import { readMissed } from "../../task/steps/unread-signals.ts";
 import { because, type WhyReason, withDetails, withStep } from "./reason.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 
@@ -14,7 +14,7 @@ import { TASK_STEPS } from "./task-steps.ts";
 export async function whyUnread(store: Store, task: StoredTask): Promise<WhyReason[]> {
   const { id, state } = task;
   if (!state || !isFinal(state.state)) return [];
-  const unread = await readUnread(store, id);
+  const unread = await readMissed(store, id);
   if (unread.length === 0) return [];
   const names = firstFew([...new Set(unread.map(({ name }) => name))], 5);
   const next = state.state === "failed" ? "a retry" : "the next signalOrStart";

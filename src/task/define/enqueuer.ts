@@ -5,6 +5,7 @@
 import { EtaskError, messageOf } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { type HandlerHere, handlers } from "../attempts/attempt-here.ts";
+import type { EventReport } from "../records/event-report.ts";
 import type { ParentRecord } from "../records/records.ts";
 import type { ResolvedClaim } from "./claim.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
@@ -71,18 +72,33 @@ export interface Enqueuer {
   ): Promise<EnqueuedCount>;
   /** A handle of a task that was enqueued earlier or elsewhere. */
   handle(id: string): TaskHandle;
+  /** @internal Set while its app is not open. Opens that, and returns its enqueuer. */
+  open?(): Promise<Enqueuer>;
 }
 
 /** The async context of a handler that may be replayed. */
 export interface ReplayableHere extends HandlerHere {
   /** Wraps `direct`, unless the running code belongs to a step. */
   enqueuerFor(direct: Enqueuer): Enqueuer;
+  /** Calls `send`, unless an earlier call of the handler has, outside of its steps. */
+  sendOnce(
+    event: string,
+    digestOf: () => string,
+    send: () => Promise<EventReport>,
+  ): Promise<EventReport>;
 }
 
 /** The enqueuer for the running code: `direct`, or one that keeps a replay from repeating calls. */
 export function enqueuerHere(direct: Enqueuer): Enqueuer {
   const here: Partial<ReplayableHere> | undefined = handlers.getStore();
   return here?.enqueuerFor?.(direct) ?? direct;
+}
+
+/** Sends an event, unless the running code is the replay of a send with the same digest. */
+export function sendHere(...args: Parameters<ReplayableHere["sendOnce"]>): Promise<EventReport> {
+  const here: Partial<ReplayableHere> | undefined = handlers.getStore();
+  const [, , send] = args;
+  return here?.sendOnce?.(...args) ?? send();
 }
 
 /** The id belongs to a task of another name. */

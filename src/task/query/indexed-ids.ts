@@ -88,7 +88,8 @@ interface Source {
   readonly tasksIn: (selection: Selection, entry: Entry) => TimePosition[];
 }
 
-class IdCollector {
+/** Collects the ids of the tasks that may match, a few at a time. */
+export class IdCollector {
   readonly #listing: Listing;
   readonly #index: OpenIndex;
   readonly #sources: Source[];

@@ -1,7 +1,7 @@
 /** Chooses the index from which a list gets its tasks, by its order, its filter and the layout. */
 import { HistoryLostError } from "../../store/store-errors.ts";
 import { scanById } from "./by-id.ts";
-import { collectIds, indexedById, isNarrowed, slicesAfter } from "./indexed-ids.ts";
+import { collectIds, IdCollector, indexedById, isNarrowed, slicesAfter } from "./indexed-ids.ts";
 import { byTag, STATE_INDEXES, type StateOrder } from "./indexes.ts";
 import { openIndex } from "./lanes.ts";
 import type { CollectedIds, Listing, Slices } from "./listing.ts";
@@ -54,6 +54,18 @@ export async function idsFromIndex(query: OrderedListing): Promise<CollectedIds 
   try {
     const index = await openIndex(query);
     return index && (await collectIds(query, index, limit));
+  } catch (error) {
+    if (error instanceof HistoryLostError) return undefined;
+    throw error;
+  }
+}
+
+/** The ids of the tasks that may match, if the index has them and they are fewer than `count`. */
+export async function idsOfFew(query: Listing, count: number): Promise<CollectedIds | undefined> {
+  try {
+    const index = await openIndex(query);
+    const collected = index && (await new IdCollector(query, index).collect(count));
+    return collected && collected.ids.length < count ? collected : undefined;
   } catch (error) {
     if (error instanceof HistoryLostError) return undefined;
     throw error;

@@ -14,6 +14,8 @@ export interface UnreadSignalRecord {
   readonly ask?: string;
   /** Set if `signalOrStart` sent the signal. */
   readonly starts?: 1;
+  /** Set if an event sent the signal. Its sender did not know who waits, so it may stay unread. */
+  readonly event?: 1;
 }
 
 /**

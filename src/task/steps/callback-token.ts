@@ -9,11 +9,12 @@
  * A step's key changes when a retry discards the step (`forgotten-steps.ts`). So an old token never
  * completes a wait that runs again.
  */
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { isId } from "../keys/names.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { currentKey, ownKey } from "./forgotten-steps.ts";
-import { keyOfStep } from "./step-names.ts";
+import { keyOfStep, requireSignalName } from "./step-names.ts";
 import type { StepRecord } from "./step-record.ts";
 
 /** Marks the record of a seed, in its field `of`. Other function steps lack that field. */
@@ -71,4 +72,13 @@ export function isCallbackWait(key: string, { kind, of }: StepRecord): boolean {
 /** Whether a record is that of a callback's seed. */
 export function isCallbackSeed(record: StepRecord | undefined): boolean {
   return record?.kind === "function" && record.of === CALLBACK_SEED;
+}
+
+/** The name of a signal that a user sends. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export function requireSentSignalName(signal: { readonly name: string } | string): string {
+  const name = requireSignalName(typeof signal === "string" ? signal : Object(signal).name);
+  if (!isCallbackSignal(name)) return name;
+  throw new InvalidOptionsError(
+    `The signal ${name} belongs to a callback. Pass its token to app.callbacks.complete.`,
+  );
 }

@@ -26,6 +26,8 @@ export interface UnreadSignal {
   readonly revision: Revision;
   /** It was sent by `signalOrStart`. */
   readonly starts: boolean;
+  /** It was sent by an event. */
+  readonly byEvent: boolean;
 }
 
 /**
@@ -45,8 +47,8 @@ export async function readUnread(
   for await (const { entries } of pagesOf(source, signalsRange(id), { limit })) {
     for (const entry of entries) {
       if (isCallbackSignal(signalInKey(entry.key))) continue;
-      const { starts, ask } = readOr(entry, decodeUnreadSignal) ?? {};
-      const flags = { starts: starts === 1, asks: ask !== undefined };
+      const { starts, ask, event } = readOr(entry, decodeUnreadSignal) ?? {};
+      const flags = { starts: starts === 1, asks: ask !== undefined, byEvent: event === 1 };
       unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, ...flags });
     }
     if (sampleSize !== undefined) break;
@@ -58,6 +60,11 @@ export async function readUnread(
     ({ revision, asks }) =>
       revision >= (spec?.createRevision ?? 0) && (asks || revision > signalsAfter),
   );
+}
+
+/** The unread signals that somebody has sent to this very task, and so expects it to read. */
+export async function readMissed(store: Store, id: string): Promise<UnreadSignal[]> {
+  return (await readUnread(store, id)).filter(({ byEvent }) => !byEvent);
 }
 
 /** What `signalOrStart` has sent to a task. */

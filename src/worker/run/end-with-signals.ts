@@ -18,7 +18,7 @@ import { startKey, unreadKey } from "../../task/keys/signal-keys.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { readStartSignals, readUnread, startsAgain } from "../../task/steps/unread-signals.ts";
+import { readMissed, readStartSignals, startsAgain } from "../../task/steps/unread-signals.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 import { type EndingAttempt, endWithNextRun, type StartOverDeps } from "./start-over.ts";
@@ -91,7 +91,7 @@ export async function reportUnread(
   if (!FINAL_OUTCOMES.includes(kind) || !hasListeners("etask:task:signals-unread")) return;
   const { id } = attempt;
   try {
-    const unread = await readUnread(store, id);
+    const unread = await readMissed(store, id);
     // A later signal may have started the task again.
     const task = unread.length > 0 ? await readTask(store, id) : undefined;
     if (!task?.state || !isFinal(task.state.state)) return;

@@ -1,6 +1,7 @@
 import type { Attempt } from "../../../task/attempts/attempt.ts";
 import type { HandlerHere } from "../../../task/attempts/attempt-here.ts";
 import type { Enqueuer, ReplayableHere } from "../../../task/define/enqueuer.ts";
+import type { EventReport } from "../../../task/records/event-report.ts";
 import { currentContext } from "../engine/scope.ts";
 import type { EnqueueNotes, EnqueuingRun } from "./enqueue-notes.ts";
 import { NotingEnqueuer } from "./noting-enqueuer.ts";
@@ -32,10 +33,32 @@ export class ReplayableHandler implements ReplayableHere {
   }
 
   enqueuerFor(direct: Enqueuer): Enqueuer {
+    const notes = this.#notesHere();
+    return notes ? new NotingEnqueuer(direct, notes, this.#home, this.#prefix) : direct;
+  }
+
+  /** One note covers the whole send: a replay must not repeat its cancel and skip its start. */
+  async sendOnce(
+    event: string,
+    digestOf: () => string,
+    send: () => Promise<EventReport>,
+  ): Promise<EventReport> {
+    const notes = this.#notesHere();
+    if (!notes) return send();
+    const note = notes.noteFor(event, this.#prefix, () => `${this.#prefix}${digestOf()}`);
+    if (note?.sent?.report) return { ...note.sent.report };
+    const sent = send().then((report) => {
+      if (note) note.sent = { enqueued: "created", report: { ...report } };
+      return report;
+    });
+    return notes.sending.track(sent);
+  }
+
+  /** The attempt's notes, unless the running code belongs to a step. */
+  #notesHere(): EnqueueNotes | undefined {
     // The context may also be that of another workflow's step, which has started this task.
     const { scope, call } = currentContext() ?? {};
     const isInStep = call !== undefined && scope?.root === this.#run.workflow?.scope.root;
-    const notes = isInStep ? undefined : this.#run.ensureEnqueues();
-    return notes ? new NotingEnqueuer(direct, notes, this.#home, this.#prefix) : direct;
+    return isInStep ? undefined : this.#run.ensureEnqueues();
   }
 }

@@ -1,0 +1,79 @@
+/**
+ * The record of a send that has an id, and cancels or signals. It is *open* from before the first
+ * call, and *done* after the last.
+ *
+ * The revision at which it was created is the moment of the send, also for its repeats: they reach
+ * no task that was enqueued later. Once it is done, a repeat only returns its report. It is stored
+ * like an idempotency record, so the Beat removes it four days after its last write.
+ */
+import { del, keyAbsent, keyCreatedAt } from "../../store/part.ts";
+import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
+import type { EventReport } from "../../task/define/event.ts";
+import { idempotencyRecordKey } from "../../task/keys/claim-keys.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeClaim } from "../../task/records/decode.ts";
+import type { ClaimRecord } from "../../task/records/records.ts";
+import { claimWrites } from "../moves/claim-part.ts";
+import { ID_RETENTION } from "../moves/retention.ts";
+
+/** What a send knows of its first try. */
+export interface SendState {
+  /** The moment of the send. */
+  readonly asOf: Revision;
+  /** Set once the send is done. */
+  readonly report?: EventReport | undefined;
+}
+
+type SendRecord = ClaimRecord & Pick<SendState, "report">;
+
+/** The state of the send `once`; `undefined` if it has not begun. */
+export async function readSend(store: Store, once: string): Promise<SendState | undefined> {
+  const entry = await store.get(idempotencyRecordKey(once));
+  return entry && stateOf(entry);
+}
+
+/** Fixes the moment of a send, unless another try has. Without `once`, it stores nothing. */
+export async function beginSend(
+  store: Store,
+  once: string | undefined,
+  now: number,
+): Promise<SendState> {
+  if (once === undefined) return { asOf: await newestRevision(store) };
+  // Takes in the tasks of the transactions that have committed.
+  if (store.inbox) await currentRevision(store);
+  const key = idempotencyRecordKey(once);
+  const part = { guards: [keyAbsent(key)], writes: recordWrites(key, now), otherwise: [key] };
+  const [{ revision, reads }] = (await store.commit([part])) as [PartResult];
+  return reads[0] ? stateOf(reads[0]) : { asOf: revision };
+}
+
+/** Marks a send as done. Its record then outlasts those of its starts. */
+export async function finishSend(
+  store: Store,
+  once: string,
+  { asOf, report }: SendState,
+  now: number,
+): Promise<void> {
+  const key = idempotencyRecordKey(once);
+  await store.commit([
+    { guards: [keyCreatedAt(key, asOf)], writes: recordWrites(key, now, report) },
+  ]);
+}
+
+/** Where a read may lack the task that another process has just enqueued, it takes a commit. */
+async function newestRevision(store: Store): Promise<Revision> {
+  if (store.hasLosslessWatches) return currentRevision(store);
+  const [result] = await store.commit([{ guards: [], writes: [del(idempotencyRecordKey("-"))] }]);
+  return (result as PartResult).revision;
+}
+
+function recordWrites(key: string, now: number, report?: EventReport) {
+  const record: SendRecord = { id: "event", until: now + ID_RETENTION.succeededMs, report };
+  return claimWrites(key, record);
+}
+
+function stateOf(entry: Entry): SendState {
+  const record: SendRecord | undefined = readOr(entry, decodeClaim);
+  return { asOf: entry.createRevision, report: record?.report };
+}
