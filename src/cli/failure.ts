@@ -62,6 +62,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   TASK_EXPIRED: failed("The task expired before it was started."),
   ENQUEUE_CUT: failed("Enqueue the remaining inputs, starting after the last accepted one."),
   ENQUEUE_PARTIAL: failed("Some tasks were accepted: repeat the call with the same ids."),
+  EVENT_PARTIAL: failed("The event has stopped halfway: send it again with the same id."),
   WAIT_TIMEOUT: failed("The task continues. Run etask tasks get ID to see its progress."),
   ATTEMPT_STALE: failed("Another worker has taken over the task."),
   ATTEMPT_ABORTED: failed("The task returns to its queue."),

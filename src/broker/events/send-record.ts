@@ -6,7 +6,7 @@
  * no task that was enqueued later. Once it is done, a repeat only returns its report. It is stored
  * like an idempotency record, so the Beat removes it four days after its last write.
  */
-import { del, keyAbsent, keyCreatedAt } from "../../store/part.ts";
+import { del, keyAbsent, keyUnchanged } from "../../store/part.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import type { EventReport } from "../../task/define/event.ts";
 import { idempotencyRecordKey } from "../../task/keys/claim-keys.ts";
@@ -48,7 +48,7 @@ export async function beginSend(
   return reads[0] ? stateOf(reads[0]) : { asOf: revision };
 }
 
-/** Marks a send as done. Its record then outlasts those of its starts. */
+/** Marks a send as done, unless another try has. Its record then outlasts those of its starts. */
 export async function finishSend(
   store: Store,
   once: string,
@@ -57,7 +57,7 @@ export async function finishSend(
 ): Promise<void> {
   const key = idempotencyRecordKey(once);
   await store.commit([
-    { guards: [keyCreatedAt(key, asOf)], writes: recordWrites(key, now, report) },
+    { guards: [keyUnchanged(key, asOf)], writes: recordWrites(key, now, report) },
   ]);
 }
 

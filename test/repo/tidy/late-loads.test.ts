@@ -36,7 +36,7 @@ const LATE_LOADS: Readonly<Record<string, string>> = {
   "task/define/module-tsconfig.ts": "with the user's module",
   "task/define/server-only.ts": "with the user's module",
   "task/define/task-module.ts": "at the start of a command or runner",
-  "task/query/on-demand.ts": "at the start of a worker or Beat; later: a caller lists tasks",
+  "task/query/on-demand.ts": "at the start of a worker or Beat; later: a caller looks for tasks",
   "worker/isolation/origin-modules.ts": "reads no file",
   "worker/isolation/runner-process.ts": "at the start of a runner",
   "worker/on-demand.ts": "at the start of a worker",
