@@ -16,7 +16,7 @@ import { carryOutMatching } from "../broker/requests/matching-requests.ts";
 import { BoundedStore } from "../store/bounded-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { StoreBusyError } from "../store/store-errors.ts";
-import { enqueueCallerHere, isolatedTask } from "../task/attempts/attempt-here.ts";
+import { enqueueCallerHere } from "../task/attempts/attempt-here.ts";
 import type { CheckedSend, EventCall, TagCall } from "../task/define/checked-send.ts";
 import { EventPartialError, type EventReport } from "../task/define/event.ts";
 import {
@@ -25,7 +25,7 @@ import {
   taggedTask,
   taggedTasks,
 } from "../task/query/tagged-tasks.ts";
-import { NotInRunnerError } from "../worker/isolation/isolation-errors.ts";
+import { refuseEnqueue } from "../worker/isolation/isolation-errors.ts";
 import type { AppHost } from "./enqueuers.ts";
 import type { TaskServices } from "./task-services.ts";
 
@@ -91,20 +91,13 @@ export async function carryOutSend(
 
 /** Refuses a call for what only its app knows, such as the time or the codec of its workers. */
 async function requireAllowed(services: TaskServices, call: EventCall): Promise<void> {
-  const { plainGuard, clock } = services;
+  const { plainGuard, clock, middleware } = services;
+  // Such an app has an empty store of its own, in which a cancel would silently find no task.
+  if (middleware.some(({ enqueue }) => enqueue === refuseEnqueue)) refuseEnqueue();
   if (call.op === "start") {
     resolveTimes(call.request, clock.now());
     await patiently(services, async () => plainGuard?.checkAll([call.request]));
-    return;
-  }
-  // The runner's app has an empty store of its own, in which the call would find no task.
-  if (isolatedTask.id !== undefined && services.store.url === undefined) {
-    throw new NotInRunnerError(
-      `An isolated handler cannot ${call.op} tasks: its runner cannot reach the worker's ` +
-        'in-memory store. Use an embedded store, or run the task with isolate: "inline".',
-    );
-  }
-  if (call.op === "signal" && call.value !== undefined) {
+  } else if (call.op === "signal" && call.value !== undefined) {
     await patiently(services, async () => plainGuard?.checkChange(call, "send them a value"));
   }
 }

@@ -97,8 +97,11 @@ class CallList {
   readonly #countByTarget = new Map<string, number>();
 
   readonly to: EventCalls = {
-    start: (task: RegisteredTask, input?: unknown, options?: DelayOptions) =>
-      this.#add("start", task, (enqueuer) => this.#start(enqueuer, task, input, options)),
+    start: (task: RegisteredTask, input?: unknown, options?: DelayOptions, ...extra: []) =>
+      this.#add("start", task, (enqueuer) => {
+        requireNoOptions("to.start", extra);
+        return this.#start(enqueuer, task, input, options);
+      }),
     signal: (task: RegisteredTask, tag: string, signal: Signal, value?: unknown, ...extra: []) =>
       this.#add("signal", task, ({ payloadBytesMax }) => {
         requireNoOptions("to.signal", extra);

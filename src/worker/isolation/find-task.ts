@@ -14,16 +14,9 @@ import { APP_OVERRIDE, signatureOf } from "../../task/define/app-definition.ts";
 import { loadFailureText } from "../../task/define/compiler.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { exportedTask, importModule, isTask } from "../../task/define/task-module.ts";
-import { NotInRunnerError, TaskNotLoadableError } from "./isolation-errors.ts";
+import { refuseEnqueue, TaskNotLoadableError } from "./isolation-errors.ts";
 import { shownModule } from "./origin-modules.ts";
 import type { TaskLocation } from "./protocol.ts";
-
-function refuseEnqueue(): never {
-  throw new NotInRunnerError(
-    "An isolated handler cannot enqueue: its runner cannot reach the worker's in-memory store. " +
-      'Use an embedded store, or run the task with isolate: "inline".',
-  );
-}
 
 /** The app's options if the worker's store is in memory, where a runner cannot reach it. */
 const NO_STORE = { store: "memory:", middleware: [{ enqueue: refuseEnqueue }] };

@@ -21,3 +21,11 @@ export class MemoryLimitError extends EtaskError {
 export class NotInRunnerError extends EtaskError {
   readonly code = "NOT_IN_RUNNER";
 }
+
+/** The middleware of a runner's app whose worker has its store in memory. */
+export function refuseEnqueue(): never {
+  throw new NotInRunnerError(
+    "An isolated handler cannot enqueue or send an event: its runner cannot reach the worker's " +
+      'in-memory store. Use an embedded store, or run the task with isolate: "inline".',
+  );
+}

@@ -1,9 +1,12 @@
 /** A send with an id does everything once, and reaches no task from after it. */
 import { expect, test } from "vitest";
 import { defineEvent } from "../../../src/index.ts";
-import { prefixRange } from "../../../src/store/range.ts";
+import type { Part } from "../../../src/store/part.ts";
+import { type KeyRange, keyRange, prefixRange } from "../../../src/store/range.ts";
+import type { RangeOptions, Revision } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { putting, writing } from "../../support/commit-holds.ts";
+import { LossyStore } from "../../support/lossy-store.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { ANNA, BEN, type Bill, billing, NOBODY, payment, statesOf, tagOf } from "./billing.ts";
@@ -205,4 +208,43 @@ test("an id counts for four days, and is then that of a new send", async () => {
   expect(await sendAfter(0)).toEqual([1, 1]);
   expect(await sendAfter(4 * DAY_MS - 120_000)).toEqual([1, 1]);
   expect(await sendAfter(120_000)).toEqual([2, 2]);
+});
+
+test("a repeat reaches a task that has changed since, also without the store's history", async () => {
+  await using world = createWorld();
+  const { tasks, dunning, restarted } = billing();
+  const { app, store } = await troubledApp(world, tasks);
+  const task = await dunning.delay(ANNA, { id: "old" });
+  store.trouble = (parts) =>
+    parts.some(putting("task/")) ? { at: "before", error: AWAY } : undefined;
+  await expect(restarted.send(ANNA, ID)).rejects.toMatchObject({ code: "EVENT_PARTIAL" });
+  store.trouble = undefined;
+  await world.store.upkeep?.compact(await task.setPriority(9));
+  await restarted.send(ANNA, ID);
+  expect((await statesOf(app, "dunning")).sort()).toEqual(["cancelled", "pending"]);
+});
+
+test("a send without an id finds the task of another process, although reads lag", async () => {
+  await using world = createWorld();
+  const [one, other] = [billing(), billing()];
+  /** Like a member of etcd that catches up only when it gets a commit. */
+  class LaggingReads extends LossyStore {
+    static revision: Revision | undefined;
+    override range(range: KeyRange, options?: RangeOptions) {
+      const { revision } = LaggingReads;
+      return super.range(range, { ...(revision && { revision }), ...options });
+    }
+    override async get(key: string) {
+      return (await this.range(keyRange(key))).entries[0];
+    }
+    override commit(parts: readonly Part[]) {
+      LaggingReads.revision = undefined;
+      return super.commit(parts);
+    }
+  }
+  await world.app(one.tasks, { decorate: (store) => new LaggingReads(store) });
+  await world.app(other.tasks);
+  LaggingReads.revision = (await other.dunning.delay(BEN)).revision;
+  await other.dunning.delay(ANNA);
+  expect((await one.restarted.send(ANNA)).cancelled).toBe(1);
 });

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
+import { chain } from "../../../src/canvas/index.ts";
 import {
-  chain,
   createApp,
   declareTask,
   defineEvent,
@@ -224,7 +224,8 @@ test("in a test, a send goes to the test's app, also from runHandler", async () 
   await dunning.delay(ANNA);
   const t = await testApp({ app: real });
   expect((await restarted.send(ANNA)).cancelled).toBe(0);
-  expect(await runHandler(sender, ANNA)).toMatchObject({ result: { started: 1, cancelled: 1 } });
+  expect(await runHandler(sender, ANNA)).toEqual({ ...NOBODY, started: 1, cancelled: 1 });
+  await t.skip();
   expect(await t.enqueued(dunning)).toMatchObject([{ state: "cancelled" }, {}]);
   await t.close();
   expect(await statesOf(real, "dunning")).toEqual(["pending"]);

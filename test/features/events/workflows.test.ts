@@ -118,7 +118,7 @@ test.each(["in", "outside of"])(
 
 test("a workflow that loops is reached in a later round, and a repeat gives it no second signal", async () => {
   await using world = createWorld();
-  const { tasks, receipt } = billing();
+  const { dunning, receipt } = billing();
   const heard: unknown[] = [];
   const loop = defineTask({
     name: "loop",
@@ -130,15 +130,15 @@ test("a workflow that loops is reached in a later round, and a repeat gives it n
     tags,
   });
   await working(world, [loop]);
-  const sender = billing();
   const target = declareTask({ name: "loop" });
-  await world.app([...tasks, target]);
+  await world.app([receipt, target]);
+  // Only the last call goes to the app that fails.
+  const { store } = await troubledApp(world, [dunning]);
   const event = defineEvent("paid", (bill: Bill, to) => {
     to.start(receipt, bill, { queue: "none" });
     to.signal(target, tagOf(bill), payment, "paid");
-    to.start(sender.dunning, bill, { queue: "none" });
+    to.start(dunning, bill, { queue: "none" });
   });
-  const { store } = await troubledApp(world, sender.tasks);
   await loop.delay(ANNA);
   const held = await world.hold(putting("ready/none/"), () => event.send(ANNA, { id: "1" }));
   await world.clock.advance(300_000);

@@ -145,13 +145,15 @@ test("loading: the app of an added task gets its worker's store, and no other ap
   const etask = JSON.stringify(new URL("../../../dist/index.js", import.meta.url).href);
   await writeFile(
     join(made.directory, "app.mjs"),
-    `import { createApp, defineTask } from ${etask};
+    `import { createApp, defineEvent, defineTask } from ${etask};
      export const app = await createApp({ store: "memory:" });
      const plain = defineTask({ name: "plain", run: () => {} });
      const foreign = defineTask({ name: "foreign", run: () => {} });
      export const other = await createApp({ store: "memory:", tasks: [foreign] });
      const tried = (task) => task.delay().then(() => "enqueued", ({ code }) => code);
-     const run = () => Promise.all([plain, foreign].map(tried));
+     const stop = defineEvent("stop", (task, to) => to.cancel(task, "a"));
+     const sent = (task) => stop.send(task).then(() => "sent", ({ code }) => code);
+     const run = () => Promise.all([plain, foreign].flatMap((task) => [tried(task), sent(task)]));
      export const apart = defineTask({ name: "apart", isolate: "thread", run });
      await app.addTasks([plain, apart]);`,
   );
@@ -165,7 +167,7 @@ test("loading: the app of an added task gets its worker's store, and no other ap
   const program = [join(made.directory, "main.mjs")];
   const { stdout } = await promisify(execFile)(process.execPath, program);
   // A runner cannot reach its worker's memory, so it refuses what would be lost.
-  expect(JSON.parse(stdout)).toEqual(["NOT_IN_RUNNER", "enqueued"]);
+  expect(JSON.parse(stdout)).toEqual(["NOT_IN_RUNNER", "NOT_IN_RUNNER", "enqueued", "sent"]);
 });
 
 test("loading: isolate is a thing of the definition alone", async () => {

@@ -8,7 +8,14 @@ import { subscribe } from "node:diagnostics_channel";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { createDashboard } from "../../../src/dashboard/index.ts";
-import { createApp, type DelayOptions, openStore, type TaskFilter } from "../../../src/index.ts";
+import {
+  createApp,
+  type DelayOptions,
+  defineEvent,
+  defineSignal,
+  openStore,
+  type TaskFilter,
+} from "../../../src/index.ts";
 import { STEADY_BEAT } from "../../support/leases.ts";
 import { fails, hangs, OPTIONS } from "./bulk-tasks.ts";
 import { InflatingStore, LARGEST, STAND_IN } from "./inflating-store.ts";
@@ -125,6 +132,9 @@ async function delay(): Promise<void> {
   note("tasks.enqueueMany", accepted.length);
   await tasks.list({ prefix: "held-", latest: true });
   note("tasks.list", await listed({ prefix: "held-" }));
+  const noted = defineEvent("noted", (_, to) => to.signal(hangs, "user:1", defineSignal("note")));
+  const { signalled } = await noted.send();
+  if (signalled !== count) failures.push(`An event has signalled ${signalled} tasks.`);
   note("tasks.editMany", (await tasks.editMany({ prefix: "held-" }, { in: "100ms" })).done);
   await byLoop("promoter", () => keysUnder("ready/held/"));
 }

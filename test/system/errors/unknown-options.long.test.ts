@@ -63,6 +63,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["declareTask", { name: "a", ...BAD }],
     ["defineSchedule", { name: "a", ...hourly, ...BAD }],
     ["defineSignal defineStream", "go", BAD],
+    ["defineEvent", "a", run, BAD],
     ["batched", { name: "a", ...BAD }, { size: 2 }, run],
     ["batched", { name: "a" }, { size: 2, ...BAD }, run],
     ["each taskTool", job, BAD],
@@ -171,6 +172,16 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["reschedule", { at: new Date(), ...BAD }],
     ["reschedule", "now", BAD],
   ],
+  TaskEvent: [
+    ["send", 1, BAD],
+    ["send", 1, {}, BAD],
+  ],
+  EventCalls: [
+    ["start", job, 1, BAD],
+    ["start", job, 1, {}, BAD],
+    ["signal", job, "a", go, 1, BAD],
+    ["cancel", job, "a", BAD],
+  ],
   TakenTask: [
     ["release", BAD],
     ["fail succeed", 1, BAD],
@@ -272,6 +283,11 @@ const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<vo
   BaseTask: (use) => use(job),
   "declareTask()": (use) => use(etask.declareTask({ name: "declared" })),
   TaskHandle: (use) => use(job.handle(ID)),
+  TaskEvent: (use) => use(etask.defineEvent("a", run)),
+  async EventCalls(use) {
+    const used: Promise<void>[] = [];
+    await Promise.all([etask.defineEvent("a", (_, to) => used.push(use(to))).send(), ...used]);
+  },
   TakenTask: async (use, app) => use(await app.tasks.take(ID)),
   TaskSteps: inHandler,
   TaskContext: inHandler,
