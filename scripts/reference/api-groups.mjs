@@ -11,7 +11,8 @@ const LEADING = {
   Workflows: `TaskSteps StepOptions StepContext RunOptions MapOptions UndoOptions defineSignal
     Signal Callback defineStream TaskStream StreamWriter StreamReader again`,
   "More on tasks": `defineSchedule ScheduleOptions declareTask batched snooze retryAt LimitOptions
-    UniqueOptions ThrottleOptions DebounceOptions Middleware Codec defineEvent TaskEvent EventCalls`,
+    UniqueOptions ThrottleOptions DebounceOptions Middleware Codec defineEvent TaskEvent
+    EventCalls`,
   "Inspect and control": `Tasks TaskView TaskState TaskFilter Queues Limits Schedules Workers Agents
     Callbacks Findings Broker Backend Beat Events`,
 };

@@ -5,7 +5,7 @@
  * reads the tasks below each workflow that it finds there. If the tag has many tasks and the type
  * has fewer, it reads those of the type instead.
  */
-import type { Clock } from "../../base/time/clock.ts";
+import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { PastStore } from "../../store/past-store.ts";
@@ -84,6 +84,8 @@ export async function* taggedTasks(
         return yield* restPages(search, { rest: { prefix: "", after: undefined } }, ofType);
       isFirst &&= entries.length === 0;
       yield* entryPages(search, entries);
+      // An embedded store answers without a turn of the event loop, which other work needs.
+      if (more) await nextTurn(search.clock);
     }
   }
 }
@@ -157,6 +159,7 @@ async function* restPages(search: TagSearch, { key, rest }: TagCursor, collected
     );
     rest = cursor === undefined ? undefined : { ...rest, after: cursor };
     yield { tasks: items, cursor: { key, rest } };
+    if (rest) await nextTurn(search.clock);
   }
 }
 

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { defineEvent } from "../../../src/index.ts";
 import type { Part } from "../../../src/store/part.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
 import { type KeyRange, keyRange, prefixRange } from "../../../src/store/range.ts";
 import type { RangeOptions, Revision } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
@@ -219,7 +220,7 @@ test("a repeat reaches a task that has changed since, also without the store's h
     parts.some(putting("task/")) ? { at: "before", error: AWAY } : undefined;
   await expect(restarted.send(ANNA, ID)).rejects.toMatchObject({ code: "EVENT_PARTIAL" });
   store.trouble = undefined;
-  await world.store.upkeep?.compact(await task.setPriority(9));
+  world.storage.compact(await task.setPriority(9));
   await restarted.send(ANNA, ID);
   expect((await statesOf(app, "dunning")).sort()).toEqual(["cancelled", "pending"]);
 });
@@ -228,7 +229,7 @@ test("a send without an id finds the task of another process, although reads lag
   await using world = createWorld();
   const [one, other] = [billing(), billing()];
   /** Like a member of etcd that catches up only when it gets a commit. */
-  class LaggingReads extends LossyStore {
+  class LaggingReads extends PassingStore {
     static revision: Revision | undefined;
     override range(range: KeyRange, options?: RangeOptions) {
       const { revision } = LaggingReads;
@@ -242,7 +243,7 @@ test("a send without an id finds the task of another process, although reads lag
       return super.commit(parts);
     }
   }
-  await world.app(one.tasks, { decorate: (store) => new LaggingReads(store) });
+  await world.app(one.tasks, { decorate: (store) => new LossyStore(new LaggingReads(store)) });
   await world.app(other.tasks);
   LaggingReads.revision = (await other.dunning.delay(BEN)).revision;
   await other.dunning.delay(ANNA);

@@ -1,4 +1,4 @@
-import { expect, test, vi } from "vitest";
+import { expect, expectTypeOf, test, vi } from "vitest";
 import { z } from "zod";
 import { chain } from "../../../src/canvas/index.ts";
 import {
@@ -116,7 +116,7 @@ test("an async function is refused, and so is a call after the function has retu
   const { tasks, receipt } = billing();
   const app = await world.app(tasks);
   // @ts-expect-error The function must be synchronous.
-  const late = defineEvent("late", async (bill: Bill, to) => {
+  const late = defineEvent<Bill>("late", async (bill: Bill, to) => {
     to.start(receipt, bill);
     await Promise.resolve();
     to.start(receipt, bill);
@@ -246,4 +246,25 @@ test("only a signal that was sent to the task itself is reported as unread", asy
   const codesOf = async (id: string) => (await app.tasks.why(id)).reasons.map(({ code }) => code);
   expect(await codesOf(quiet.id)).not.toContain("signals-unread");
   expect(await codesOf(loud.id)).toContain("signals-unread");
+});
+
+test("the types of inputs and values are those of the task and the signal", () => {
+  const { plan, receipt } = billing();
+  const plain = defineTask({ name: "plain", run: () => {} });
+  const event = defineEvent("typed", (bill: Bill, to) => {
+    to.start(plain);
+    to.start(declareTask<Bill>({ name: "declared" }), bill);
+    to.signal(plan, "a", defineSignal("empty"));
+    // @ts-expect-error The input is missing.
+    to.start(receipt);
+    // @ts-expect-error The input lacks a field.
+    to.start(receipt, {});
+    // @ts-expect-error The value is missing.
+    to.signal(plan, "a", payment);
+    // @ts-expect-error The value is no string.
+    to.signal(plan, "a", payment, bill);
+  });
+  expectTypeOf(event.send).parameter(0).toEqualTypeOf<Bill>();
+  defineEvent("short", (bills: Bill[], to) => bills.map((bill) => to.start(receipt, bill)));
+  defineEvent("maybe", (bill: Bill | undefined, to) => bill && to.start(receipt, bill));
 });

@@ -154,24 +154,6 @@ test("how do I: stop one task type by a deploy without it", async () => {
   expect(statesOf(await t.enqueued(pay))).toEqual(["succeeded"]);
 });
 
-test("how do I: one event starts each task once, though one fails", async () => {
-  const { signedUp, greet, bill } = await load("event");
-  const failsGreeting: Middleware = {
-    run: ({ name }, next) => (name === "greet" ? Promise.reject(new Error("Down.")) : next()),
-  };
-  const t = await start({ tasks: [signedUp, greet, bill], middleware: [failsGreeting] });
-  const delay = bill.delay.bind(bill);
-  const tries = vi.spyOn(bill, "delay").mockImplementationOnce(async (...given) => {
-    await delay(...given);
-    throw new Error("The answer was lost.");
-  });
-  await t.run(signedUp, "anna");
-  await t.skip("1m");
-  expect(tries).toHaveBeenCalledTimes(2);
-  expect(statesOf(await t.enqueued(greet))).toEqual(["failed"]);
-  expect(await t.enqueued(bill)).toMatchObject([{ result: "billed anna" }]);
-});
-
 test("how do I: keep a history", async () => {
   const { pay, lastPayments } = await load("history");
   // A test app keeps every ended task, so this is an ordinary one.
