@@ -83,7 +83,7 @@ test.each<Mistake>([
   ["an input that is no JSON", (to, t) => to.start(t.receipt, { customer: 1n as never }), /JSON/],
   ["an input that an async schema refuses", (to, t) => to.start(t.count, -1), /input of count/],
   ["an unknown option", (to, t) => to.start(t.count, 1, { inn: 1 } as never), /inn/],
-  ["an expiry before the start", (to, t) => to.start(t.count, 1, { in: 9, expiresIn: 1 }), /expir/],
+  ["a start in 3000", (to, t) => to.start(t.count, 1, { at: new Date("3000-01-01") }), /10 years/],
   ["a transaction of its own", (to, t) => to.start(t.count, 1, { tx: {} } as never), /no tx/],
   ["a missing tag", (to, t) => to.cancel(t.plan, undefined as never), /tag must be a string/],
   ["a name for a task", (to) => to.cancel("plan" as never, "a"), /needs a task.*"plan"/],
@@ -213,8 +213,10 @@ test("closing the app waits for a send that is under way", async () => {
   const { tasks, dunning, restarted } = billing();
   const app = await world.app(tasks, { decorate: laggingStore(world, { ms: 100 }) });
   await world.drive(dunning.delay(ANNA));
-  const [report] = await world.drive(Promise.all([restarted.send(ANNA), app.close()]));
-  expect(report).toEqual({ ...NOBODY, started: 1, cancelled: 1 });
+  const onSent = vi.fn();
+  void restarted.send(ANNA).then(onSent);
+  const callsAtClose = await world.drive(app.close().then(() => [...onSent.mock.calls]));
+  expect(callsAtClose).toEqual([[{ ...NOBODY, started: 1, cancelled: 1 }]]);
 });
 
 test("in a test, a send goes to the test's app, also from runHandler", async () => {

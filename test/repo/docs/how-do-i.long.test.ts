@@ -1,8 +1,8 @@
 /** The recipes of "How do I…" do what the page says, in virtual time. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { createApp, type Middleware, type TaskView } from "../../../src/index.ts";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { createApp, type TaskView } from "../../../src/index.ts";
 import type * as Testing from "../../../src/testing/index.ts";
 import { SETUPS } from "../../stores/postgres/setups.ts";
 import { failOnMistakes } from "../../support/no-mistakes.ts";
