@@ -83,7 +83,7 @@ test.each<Mistake>([
   ["an input that is no JSON", (to, t) => to.start(t.receipt, { customer: 1n as never }), /JSON/],
   ["an input that an async schema refuses", (to, t) => to.start(t.count, -1), /input of count/],
   ["an unknown option", (to, t) => to.start(t.count, 1, { inn: 1 } as never), /inn/],
-  ["a start in 3000", (to, t) => to.start(t.count, 1, { at: new Date("3000-01-01") }), /10 years/],
+  ["a start in 2200", (to, t) => to.start(t.count, 1, { at: new Date("2200-01-01") }), /10 years/],
   ["a transaction of its own", (to, t) => to.start(t.count, 1, { tx: {} } as never), /no tx/],
   ["a missing tag", (to, t) => to.cancel(t.plan, undefined as never), /tag must be a string/],
   ["a name for a task", (to) => to.cancel("plan" as never, "a"), /needs a task.*"plan"/],
