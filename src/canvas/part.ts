@@ -41,6 +41,8 @@ export interface TaskPlan extends Pick<DelayOptions, Exclude<Planned, "limit">> 
   readonly keyed?: true;
   /** `limit` comes from `derive`, so no worker adds the limits of its definition. */
   readonly ownLimit?: true;
+  /** `derive` has waived the `unique`, `throttle` or `debounce` of its definition. */
+  readonly unique?: false;
 }
 
 /** The options that parts inherit from their canvas, such as `retry`, `timeout` and `when`. */
@@ -111,6 +113,7 @@ export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): Tas
     ["task", name],
     ...PLANNED.map(fieldOf),
     ["ownLimit", ownLimit],
+    ["unique", changes?.unique === false ? false : undefined],
   ]);
   DEFINITIONS.set(plan, task);
   return plan;

@@ -12,6 +12,7 @@ import { CANVAS, kindOf, standInOf } from "../base/values/canvas-names.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { Registry } from "../task/define/registry.ts";
+import { warnOfClaimedPart } from "../task/define/step-claims.ts";
 import type { RunOptions } from "../task/define/steps.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import {
@@ -221,7 +222,11 @@ function withOptions(ctx: Steps, shared: Pick<RunOptions, "unique" | "headers">)
 
 /** Extends a worker's registry with the built-in workflow that executes plans. */
 export function withCanvas(registry: Pick<Registry, "find">): Pick<Registry, "find"> {
-  const canvas = new PlanWorkflow((plan) => registry.find(plan.task));
+  const canvas = new PlanWorkflow((plan) => {
+    const definition = registry.find(plan.task);
+    if (definition && plan.unique !== false) warnOfClaimedPart(definition);
+    return definition;
+  });
   const find = (name: string) => {
     const neededTask = kindOf(name);
     if (neededTask === undefined) return canvas;

@@ -3,6 +3,7 @@
  * each gets a task of its own. So its caller must turn them off, with `unique: false`.
  */
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import type { ClaimOptions } from "./claim.ts";
 
@@ -30,15 +31,29 @@ export function requireUnclaimedParts(task: ClaimingTask): void {
   if (text !== undefined) throw new InvalidOptionsError(text);
 }
 
+const WARNED = new WeakSet<ClaimingTask>();
+
+/** Warns once of a claim that a stored canvas drops, because its producer did not know of it. */
+export function warnOfClaimedPart(part: ClaimingTask): void {
+  const option = claimKindOf(part);
+  if (option === undefined || WARNED.has(part)) return;
+  WARNED.add(part);
+  const warning = `A stored canvas runs ${part.name} without its key. ${partText(part, option)}`;
+  publish("etask:task:option-ignored", { name: part.name, option, warning });
+}
+
+function partText({ name }: ClaimingTask, kind: string): string {
+  return (
+    `${name} has ${kind}, which cannot apply to a part of a canvas. To run it regardless, make ` +
+    "the canvas of its derive({ unique: false }). To bound how many run, give it a limit with " +
+    "that key."
+  );
+}
+
 function claimTextOfParts({ canvasParts = [] }: ClaimingTask): string | undefined {
   for (const part of canvasParts) {
     const kind = claimKindOf(part);
-    const text =
-      kind === undefined
-        ? claimTextOfParts(part)
-        : `${part.name} has ${kind}, which cannot apply to a part of a canvas. To run it ` +
-          "regardless, make the canvas of its derive({ unique: false }). To bound how many run, " +
-          "give it a limit with that key.";
+    const text = kind === undefined ? claimTextOfParts(part) : partText(part, kind);
     if (text !== undefined) return text;
   }
   return undefined;

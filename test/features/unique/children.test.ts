@@ -8,6 +8,7 @@ import {
   type TaskHandle,
 } from "../../../src/index.ts";
 import { runHandler } from "../../../src/testing/index.ts";
+import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const THROTTLE = { throttle: { key: "all", per: "1d" } } as const;
@@ -82,6 +83,7 @@ test.each(CASES)(
 
 test("derive waives the claim, also in a canvas, and each child gets its own task", async () => {
   await using world = createWorld();
+  using warnings = noteEvents("etask:task:option-ignored");
   const done: unknown[] = [];
   const flow: Flow = async (ctx, nudge) => {
     const free = nudge.derive({ unique: false });
@@ -93,6 +95,7 @@ test("derive waives the claim, also in a canvas, and each child gets its own tas
   await work();
   await world.drive((await world.drive(cart.delay())).result());
   expect(done.sort()).toEqual([1, 2, 3, 4, 4]);
+  expect(warnings.seen).toEqual([]);
 });
 
 test("a child takes no key, and runHandler shows the mistake", async () => {
@@ -173,12 +176,14 @@ test("a canvas is refused at its enqueue, and pauses a workflow that runs it", a
   expect(await pauseOf(world, await world.drive(cart.delay()))).toContain("part of a canvas");
 });
 
-test("a canvas that is stored already goes on", async () => {
+test("a canvas that is stored already goes on, with one warning", async () => {
   await using world = createWorld();
+  using warnings = noteEvents("etask:task:option-ignored");
   const old = await deploy(world, {}, async () => {});
   const { id } = await world.drive(chain(old.nudge, old.nudge).delay(1));
   await world.drive(old.app.close());
   const { app, work } = await deploy(world, THROTTLE, async () => {});
   await work();
   expect(await world.drive(app.tasks.handle(id).result())).toBe(1);
+  expect(warnings.seen).toMatchObject([{ name: "nudge", option: "throttle" }]);
 });
