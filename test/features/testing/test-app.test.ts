@@ -43,6 +43,17 @@ describe("a test app", () => {
     expect(t.clock.now()).toBe(Date.UTC(2030, 0, 4));
   });
 
+  test("runs a variant with its own options", async () => {
+    const send = defineTask({
+      name: "send",
+      throttle: { key: "all", per: "1d" },
+      run: (to: string, ctx) => (ctx.attempt === 1 ? Promise.reject(new Error("Busy.")) : to),
+    });
+    const t = await open({ tasks: [send] });
+    const urgent = send.derive({ retry: { attempts: 2 }, unique: false });
+    expect([await t.run(urgent, "anna"), await t.run(urgent, "ben")]).toEqual(["anna", "ben"]);
+  });
+
   test("needs no more timers for a year than for a day", async () => {
     const t = await open({ tasks: [trial] });
     const arm = t.clock.after.bind(t.clock);

@@ -67,6 +67,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/task",
     "define/task-kind",
     "define/task-module",
+    "define/variant",
     "enqueue/missing-options",
     "failure",
     "failure-facts",
