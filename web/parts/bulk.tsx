@@ -49,6 +49,7 @@ export function wordsFor({ action, label }: Deed): { readonly yes: string; reado
 export const UNDOS_RUN = "The steps of a workflow are stopped, and their undos run.";
 
 const AS_SEEN = "Tasks that have changed since you saw them are skipped.";
+const KEEPS_TIME = "A task that was cancelled before its start time keeps that time.";
 
 /** Acts on these tasks, after a question if that may do harm. */
 export async function actOn(picked: readonly TaskRow[], request: Deed): Promise<void> {
@@ -71,7 +72,9 @@ async function retry(picked: readonly TaskRow[]): Promise<void> {
   try {
     const { retryMany, retryTask } = await import("../pages/secondary.ts");
     if (picked.length === 1) return await retryTask(picked[0] as TaskRow);
-    const text = `${repeatText(picked.map(({ state }) => state))} ${AS_SEEN}`.trim();
+    const states = picked.map(({ state }) => state);
+    const sentences = [repeatText(states), states.includes("cancelled") && KEEPS_TIME, AS_SEEN];
+    const text = sentences.filter(Boolean).join(" ");
     await retryMany({ action: "retry", tasks: seen(picked) }, ({ count }) => ({
       title: `Retry ${tasksText(count)}?`,
       text,

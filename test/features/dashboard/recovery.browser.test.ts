@@ -60,6 +60,18 @@ test("recovery: a retry shows the start time that a cancelled task keeps", async
   expect(watched.faults).toEqual([]);
 });
 
+test("recovery: a bulk retry says that cancelled tasks keep their start times", async () => {
+  await using served = await serveDashboard([]);
+  for (const n of [1, 2])
+    await (await served.app.tasks.enqueue("charge", n, { in: "30d" })).cancel();
+  await using watched = await openPage(browser, `${served.url}#/tasks?tab=all`);
+  const { page } = watched;
+  await page.getByLabel("Select all on this page").check();
+  await press(page, "Retry");
+  const question = page.getByRole("dialog").filter({ hasText: "Retry 2 tasks?" });
+  expect(await question.textContent()).toContain("keeps that time");
+});
+
 test("recovery: a bulk retry skips a task with a warning, and says so", async () => {
   await using served = await serveFailures();
   await using watched = await openPage(browser, `${served.url}#/tasks?tab=failed`);
