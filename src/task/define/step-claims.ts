@@ -20,8 +20,8 @@ export function claimTextOfChild(task: ClaimingTask, call: ClaimOptions): string
   if (kind === undefined) return claimTextOfParts(task);
   return (
     `${task.name} has ${kind}, which cannot apply to a child task. To run it regardless, pass ` +
-    "{ unique: false } to ctx.run or ctx.map. To bound how many run, give it a limit with that " +
-    `key. To keep ${kind}, call its delay() in ctx.step.`
+    "{ unique: false } to ctx.run or ctx.map, or use its derive({ unique: false }). To bound how " +
+    `many run, give it a limit with that key. To keep ${kind}, call its delay() in ctx.step.`
   );
 }
 

@@ -187,3 +187,14 @@ test("a canvas that is stored already goes on, with one warning", async () => {
   expect(await world.drive(app.tasks.handle(id).result())).toBe(1);
   expect(warnings.seen).toMatchObject([{ name: "nudge", option: "throttle" }]);
 });
+
+test("a stored canvas with a name pauses, and is told to use derive", async () => {
+  await using world = createWorld();
+  const deployNamed = async (claim: object) => {
+    const { nudge } = await deploy(world, claim, async () => {});
+    return world.app([chain(nudge, nudge).derive({ name: "named" })]);
+  };
+  const task = await world.drive((await deployNamed({})).tasks.enqueue("named", 1));
+  await world.drive((await deployNamed(THROTTLE)).createWorker().start());
+  expect(await pauseOf(world, task)).toContain("derive({ unique: false })");
+});
