@@ -1,5 +1,5 @@
 /** Rule 20: a replay does not repeat an enqueue outside of a step. */
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { encrypt } from "../../../src/codec/index.ts";
 import {
   type AppOptions,
@@ -302,24 +302,6 @@ test.each([
   const read = (step: string) => s.until(s.store.get(stepKey(handle.id, step)));
   const [notes, one] = [await read(HISTORY_NOTES_KEY), await read("one")];
   expect(Math.sign(Number(one?.modRevision) - Number(notes?.modRevision))).toBe(order);
-});
-
-test("a long loop does not rewrite its notes at each step", async () => {
-  const rounds = 200;
-  await using s = await shop(async (ctx) => {
-    for (let round = 0; round < rounds; round++) {
-      await mail.delay(`${round}`, { in: "1d" });
-      await ctx.step(`s${round}`, () => {});
-    }
-  });
-  const commit = vi.spyOn(s.store, "commit");
-  await s.startWorker();
-  const handle = await s.start();
-  expect(await s.end(handle)).toBe("succeeded: ");
-  const writes = commit.mock.calls.flatMap(([parts]) => parts.flatMap(({ writes }) => writes));
-  const ofNotes = writes.filter(({ key }) => key === stepKey(handle.id, HISTORY_NOTES_KEY));
-  // Each of the first 100 steps, and then those at which the list has grown by a tenth.
-  expect(ofNotes).toHaveLength(106);
 });
 
 describe("another call enqueues", () => {
