@@ -6,6 +6,7 @@ import { fieldsIn } from "../../src/base/values/json.ts";
 import {
   type Deposit,
   type FoundRequests,
+  type Moment,
   type NewValue,
   REQUEST_PREFIX,
   REQUESTED_PREFIX,
@@ -125,6 +126,14 @@ export class Database {
       const found = this.#storage.get(key) ?? deposits.find((each) => each.key === key);
       return found ? { key, value: found.value } : [];
     });
+  }
+
+  /** What a transaction sees of the writes under `prefix`. */
+  moment(tx: Transaction, prefix: string): Moment {
+    const deposits = [...this.#deposits, ...tx.deposits]
+      .filter(({ others }) => others.some(({ key }) => key.startsWith(prefix)))
+      .map(({ refusedKey }) => refusedKey);
+    return { asOf: this.#storage.revision, deposits };
   }
 
   /** The committed requests that are left: those with keys, and then the rows. */

@@ -41,6 +41,7 @@ export class SimInbox implements StoreInbox {
       const numbers = requests.map(({ number }) => number);
       await this.#ask(`take in ${numbers}`, () => this.#database.takeIn(numbers));
     },
+    momentIn: async (tx, prefix) => this.#database.moment(await this.#statementIn(tx), prefix),
   };
   readonly #network: Network;
   readonly #database: Database;

@@ -19,6 +19,7 @@ import type {
 import { requireTaskName } from "../task/keys/names.ts";
 import { activeHostOf } from "./enqueuers.ts";
 import { carryOutSend } from "./event-send.ts";
+import { requestSend } from "./event-send-in-transaction.ts";
 
 const ID_LENGTH_MAX = 200;
 
@@ -51,23 +52,26 @@ export function defineEvent<Data = void>(
     name,
     async send(data: Data, options: SendEventOptions = {}, ...more: []) {
       requireNoOptions("send", more);
-      requireKnownKeys("send", options, ["id"]);
-      const { id } = options;
+      requireKnownKeys("send", options, ["id", "tx"]);
+      const { id, tx } = options;
       if (id !== undefined) requireText(`The id of event ${name}`, id, ID_LENGTH_MAX);
       // Not by its calls, so that a deploy which changes them repeats no send in a replay.
       const digest = () => digestOf([name, id ?? [unlessThrows(() => JSON.stringify(data))]]);
-      return sendHere(name, digest, () => checkAndSend(name, id, (to) => run(data, to)));
+      const send = () => checkAndSend(name, { id, tx }, (to) => run(data, to));
+      // No note has the empty digest. A replay repeats the transaction's other writes too.
+      return sendHere(name, tx === undefined ? digest : () => "", send);
     },
   };
 }
 
 async function checkAndSend(
   event: string,
-  id: string | undefined,
+  { id, tx }: SendEventOptions,
   run: (to: EventCalls) => unknown,
 ): Promise<EventReport> {
   const { send, enqueuers } = await checkSend(event, id, run);
   const hosts = await Promise.all(enqueuers.map(activeHostOf));
-  const carryOut = () => carryOutSend(send, hosts);
+  const carryOut = () =>
+    tx === undefined ? carryOutSend(send, hosts) : requestSend(send, hosts, tx);
   return hosts[0] ? hosts[0].track(carryOut) : carryOut();
 }

@@ -29,7 +29,7 @@ import { refuseEnqueue } from "../worker/isolation/isolation-errors.ts";
 import type { AppHost } from "./enqueuers.ts";
 import type { TaskServices } from "./task-services.ts";
 
-type Counts = Record<keyof EventReport, number>;
+type Counts = Record<"started" | "signalled" | "cancelled", number>;
 
 /** The part of a send that concerns one store. */
 interface Branch {
@@ -109,12 +109,12 @@ async function begin(store: Store, branch: Branch, send: CheckedSend): Promise<S
   const earlier = once === undefined ? undefined : await readSend(store, once);
   if (earlier) return earlier;
   for (const { name, tag } of tagCalls) {
-    const [stuck] = await carryOutMatching(services, { name, tag });
+    const [stuck] = await carryOutMatching(services, { name, tag }, undefined, "and events");
     if (!stuck) continue;
+    const call = stuck.event ? `sent event ${stuck.event}` : `enqueued task ${stuck.id}`;
     throw new StoreBusyError(
-      `Event ${event} was not sent: a committed transaction has enqueued task ${stuck.id}, which ` +
-        "the event must reach, but that request makes no progress. Try again later. If this " +
-        "lasts, run: etask doctor",
+      `Event ${event} was not sent: a committed transaction has ${call}, which must come first, ` +
+        "but that request makes no progress. Try again later. If this lasts, run: etask doctor",
     );
   }
   return beginSend(store, once, services.clock.now());

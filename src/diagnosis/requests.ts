@@ -34,14 +34,14 @@ export async function checkStuckRequests({ store, now }: CheckContext): Promise<
     .map(({ key, value }) => ({ ...uncheckedRequestIn(value), key }))
     .filter(({ at }) => now - Number(at) >= STUCK_MS);
   if (!stuck[0]) return [];
-  const { key, op, id, at = now } = stuck[0];
+  const { key, op, id, event, at = now } = stuck[0];
   const count = `${page.more ? "at least " : ""}${counted(stuck.length, "request")}`;
-  const task = isId(id) ? id : "unknown";
+  const owner = event ? `of event ${event.name}` : `for task ${isId(id) ? id : "unknown"}`;
   const name = REQUEST_PREFIX + parseRequestKey(key).position;
   const statement = {
     headline: `${count} from committed transactions made no progress`,
     details: [
-      `The first, ${op} for task ${task}, was made ${ageText(now - at)} ago`,
+      `The first, ${op} ${owner}, was made ${ageText(now - at)} ago`,
       `That request is named ${name}`,
       ...(leader ? ["Only a worker whose codec has its key can carry it out"] : []),
     ],

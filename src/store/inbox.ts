@@ -107,6 +107,20 @@ export interface StoreRequests {
 
   /** Takes in these requests before older ones, but none while many ordinary deposits wait. */
   takeInAhead(requests: readonly WaitingRequest[]): Promise<void>;
+
+  /**
+   * What has been written so far under `prefix`, as far as the transaction sees it or this process
+   * knows it. It needs no other connection, and throws like `put`.
+   */
+  momentIn(tx: unknown, prefix: string): Promise<Moment>;
+}
+
+/** Tells the writes before a point in a user's transaction from later ones. */
+export interface Moment {
+  /** The newest revision. */
+  readonly asOf: Revision;
+  /** The `refusedKey` of each deposit that was not taken in yet, and has one of `others` there. */
+  readonly deposits: readonly string[];
 }
 
 /**

@@ -33,6 +33,8 @@ export interface TaggedRequest {
   readonly task: StoredTask | undefined;
   /** Whether the request is a signal or a cancel, as opposed to one that creates a task. */
   readonly isChange: boolean;
+  /** Whether it is that of an event, and so concerns no single task. */
+  readonly isEvent?: boolean;
   /** Whether a workflow's undo has enqueued the request's task. An erasure lets such a task run. */
   readonly byUndo: boolean;
   /** Set if this app cannot tell whether the request belongs to the tag. */
@@ -67,7 +69,8 @@ export async function requestsWithTag(
     const id = needsTask ? await joinedId(store, record.id) : record.id;
     const task = needsTask ? await readOutline(store, id) : undefined;
     const byUndo = record.task?.byUndo === true;
-    return [{ entry, id, task, isChange, tags, byUndo, isUnknown: belonging === "unknown" }];
+    const isUnknown = belonging === "unknown";
+    return [{ entry, id, task, isChange, tags, byUndo, isUnknown, isEvent: Boolean(record.event) }];
   };
   for await (const page of pagesOf(new PageReader(store), REQUESTS_RANGE, { limit: PAGE_SIZE })) {
     signal?.throwIfAborted();

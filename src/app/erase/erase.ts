@@ -213,9 +213,9 @@ class Erasure {
       (request) => request.entry.createRevision <= revision && !isExempt(request),
     );
     const ids = new Set<string>();
-    const remove = async ({ entry, id, task }: TaggedRequest) => {
+    const remove = async ({ entry, id, task, isEvent }: TaggedRequest) => {
       this.#options.signal?.throwIfAborted();
-      if ((await deleteRequest(this.#store, entry)) && !task) ids.add(id);
+      if ((await deleteRequest(this.#store, entry)) && !task && !isEvent) ids.add(id);
     };
     // Signals and cancels go first. If the enqueue were deleted first, a signal to its task would
     // be refused, and kept as a failed task that lacks the tag.
@@ -332,7 +332,8 @@ class Erasure {
         }
       }
     }
-    for (const { id, byUndo, isUnknown } of requested.values()) {
+    for (const { id, byUndo, isUnknown, isEvent } of requested.values()) {
+      if (dryRun && isEvent) continue;
       if (isUnknown) this.#reportLeft("task", id, "tags-unknown");
       else if (dryRun && !byUndo) this.#report.removed += 1;
       else this.#reportLeft("task", id, byUndo ? "enqueued-by-undo" : "new-arrival");

@@ -5,14 +5,16 @@
  * The revision at which it was created is the moment of the send, also for its repeats: they reach
  * no task that was enqueued later. Once it is done, a repeat only returns its report. It is stored
  * like an idempotency record, so the Beat removes it four days after its last write.
+ *
+ * A send with `tx` creates it as done, because its requests need no repeat to be carried out.
  */
 import { del, keyAbsent, keyUnchanged } from "../../store/part.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
-import type { EventReport } from "../../task/define/event.ts";
 import { idempotencyRecordKey } from "../../task/keys/claim-keys.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
+import { type EventReport, REQUESTED } from "../../task/records/event-report.ts";
 import type { ClaimRecord } from "../../task/records/records.ts";
 import { claimWrites } from "../moves/claim-part.ts";
 import { ID_RETENTION } from "../moves/retention.ts";
@@ -48,6 +50,20 @@ export async function beginSend(
   return reads[0] ? stateOf(reads[0]) : { asOf: revision };
 }
 
+/** Records the send with `tx` that has this `sendId`. Returns the state of another that was first. */
+export async function recordRequestedSend(
+  store: Store,
+  once: string,
+  sendId: string,
+  now: number,
+): Promise<SendState | undefined> {
+  const key = idempotencyRecordKey(once);
+  const writes = recordWrites(key, now, REQUESTED, sendId);
+  const [result] = await store.commit([{ guards: [keyAbsent(key)], writes, otherwise: [key] }]);
+  const [first] = (result as PartResult).reads;
+  return first && readOr(first, decodeClaim)?.id !== sendId ? stateOf(first) : undefined;
+}
+
 /** Marks a send as done, unless another try has. Its record then outlasts those of its starts. */
 export async function finishSend(
   store: Store,
@@ -68,8 +84,8 @@ async function newestRevision(store: Store): Promise<Revision> {
   return (result as PartResult).revision;
 }
 
-function recordWrites(key: string, now: number, report?: EventReport) {
-  const record: SendRecord = { id: "event", until: now + ID_RETENTION.succeededMs, report };
+function recordWrites(key: string, now: number, report?: EventReport, id = "event") {
+  const record: SendRecord = { id, until: now + ID_RETENTION.succeededMs, report };
   return claimWrites(key, record);
 }
 

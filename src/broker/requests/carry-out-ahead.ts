@@ -16,11 +16,16 @@
  *
  * A search returns only the first of many requests. They depend on no later one, so a backlog is
  * carried out page by page.
+ *
+ * No search by subjects finds the requests that an event must follow. So for an event, all requests
+ * are taken in, and the earlier ones are read.
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { REQUEST_PREFIX, type StoreRequests, type WaitingRequest } from "../../store/inbox.ts";
 import { getSince } from "../../store/read-since.ts";
 import { carryOutEntries, type RequestDeps } from "./carry-out.ts";
+import { precedingEvents } from "./event-order.ts";
+import { uncheckedRequestIn } from "./request-record.ts";
 import { SubjectSet, type Subjects, subjectsOfRequest } from "./subjects.ts";
 
 /** Selects the requests that go early, and keeps the state of the search from page to page. */
@@ -56,7 +61,7 @@ export async function carryOutAhead(
   // Until the whole page is in the store, this moves its rows there and searches again.
   for (let rowsBefore = Number.POSITIVE_INFINITY; ;) {
     const { page, isLast } = await finder.find();
-    if (page.length === 0) return true;
+    if (page.length === 0) return isLast;
     if (!isLast && search.isOnePage) return false;
     const numbers = new Set(page.map(({ number }) => number));
     // If a request has left the page, it was carried out, perhaps by another process.
@@ -76,9 +81,9 @@ export async function carryOutAhead(
       getSince(deps.store, key, revision),
     );
     const entries = read.flatMap((entry) => entry ?? []);
-    await carryOutEntries(deps, entries, signal);
+    const isDone = await carryOutEntries(deps, entries, signal);
     signal.throwIfAborted();
-    return isLast;
+    return isLast && isDone;
   }
 }
 
@@ -93,6 +98,10 @@ class PageFinder {
   readonly #preceding = new SubjectSet();
   /** For each transaction, its last request on the page. The earlier ones must precede it. */
   readonly #lastOfTransaction = new Map<string, WaitingRequest>();
+  /** The numbers of the requests that have been examined for events. */
+  readonly #examined = new Set<string>();
+  /** Set if events must follow too many requests. The page then ends at this key. */
+  #cutAt: string | undefined;
 
   constructor(deps: RequestDeps, search: AheadSearch, signal: AbortSignal) {
     this.#deps = deps;
@@ -122,15 +131,43 @@ class PageFinder {
       // `isCut` means that more requests match than the search has returned.
       const { isCut = false } = found;
       const page = this.#selectPage(this.#committedBefore(found), isCut);
+      if (await this.#addBeforeEvents(page)) continue;
       // Aliases are read after the search: a request that the search missed because it was just
       // carried out may have created the task that now holds one of the keys.
       for (const set of sets) await set.addAliases(encodedStore);
       const hasNewLast = [...this.#lastOfTransaction.values()].some(
         (last) => !lastBefore.has(last),
       );
-      if (!hasNewLast && size() === sizeBefore) return { page, isLast: !isCut };
+      if (!hasNewLast && size() === sizeBefore) return this.#upToCut(page, !isCut);
       this.#search.onProgress?.();
     }
+  }
+
+  /** Adds the subjects of what the page's new events must follow. False if it has none. */
+  async #addBeforeEvents(page: readonly WaitingRequest[]): Promise<boolean> {
+    const unexamined = page.filter(({ number }) => !this.#examined.has(number));
+    const events = unexamined.filter(({ value }) => uncheckedRequestIn(value).event);
+    const last = events.at(-1);
+    // Rows come last. Taken in ahead of others, an event would seem to be the earlier.
+    if (last && !last.stored) {
+      await this.#deps.store.inbox?.requests?.takeIn();
+      return true;
+    }
+    for (const { number } of unexamined) this.#examined.add(number);
+    if (!last?.stored) return false;
+    const records = events.map(({ value }) => uncheckedRequestIn(value));
+    const onPage = () => this.#search.onProgress?.();
+    const found = await precedingEvents(this.#deps.stored, records, last.stored.key, onPage);
+    for (const subjects of found.subjects) this.#preceding.add(subjects);
+    this.#cutAt = [this.#cutAt, found.cutAt].sort()[0];
+    return true;
+  }
+
+  #upToCut(page: readonly WaitingRequest[], isLast: boolean) {
+    const cutAt = this.#cutAt;
+    if (page.length === 0) return { page, isLast: true };
+    if (cutAt === undefined) return { page, isLast };
+    return { page: page.filter(({ stored }) => stored && stored.key <= cutAt), isLast: false };
   }
 
   /** Drops trailing requests that came after the first search, or the work might never end. */

@@ -34,6 +34,8 @@ export interface StuckRequest {
   readonly id: string;
   /** Its entry, without the value. */
   readonly entry: Entry;
+  /** Set if it is instead a call of the event with this name. */
+  readonly event?: string | undefined;
 }
 
 interface Match extends StuckRequest {
@@ -52,11 +54,15 @@ export function isDecidedByRequest({ state, ...others }: TaskFilter): boolean {
   return Object.keys(others).every((name) => TESTABLE_CONDITIONS.some((tested) => tested === name));
 }
 
-/** Carries out the requests that match a valid filter. Returns the stuck ones that create tasks. */
+/**
+ * Carries out the requests that match a valid filter. Returns the stuck ones that create tasks, and
+ * on demand those of events.
+ */
 export async function carryOutMatching(
   { store, order }: { readonly store: Store; readonly order: RequestOrder },
   filter: RequestConditions,
   signal?: AbortSignal,
+  andEvents?: "and events",
 ): Promise<StuckRequest[]> {
   const stuck: StuckRequest[] = [];
   /** After a whole page is stuck, the others are not tried: each would take 5 s to give up. */
@@ -66,7 +72,7 @@ export async function carryOutMatching(
       ? page
       : await carryOut(store, order, page, signal);
     hasGivenUp ||= remaining.length >= PAGE;
-    stuck.push(...remaining.filter(({ creates }) => creates));
+    stuck.push(...remaining.filter(({ creates, event }) => creates || (andEvents && event)));
   }
   return stuck;
 }
@@ -122,7 +128,8 @@ async function* matchingPages(
 
 /**
  * Tests one request against the filter. A signal or a cancel matches if its task does. If that task
- * does not exist yet, the request is skipped here, and follows the task's enqueue.
+ * does not exist yet, the request is skipped here, and follows the task's enqueue. That of an event
+ * matches by its tag, or by its type if the filter has no tag.
  */
 async function matchOf(
   store: Store,
@@ -130,12 +137,18 @@ async function matchOf(
   filter: RequestConditions,
 ): Promise<Match | undefined> {
   const request = uncheckedRequestIn(entry.value);
-  const { id, op } = request;
+  const { id, op, name, event } = request;
   if (!isId(id)) return undefined;
   const creates = op !== "signal" && op !== "cancel";
-  const task = creates ? requestedTask(id, request) : await existingTask(store, id);
-  if (!task || !matches(filter, task)) return undefined;
-  return { id, entry: { ...entry, value: NO_VALUE }, creates, subjects: subjectsOfRequest(entry) };
+  if (event) {
+    const isMatch = filter.tag === undefined ? allows(filter.name, name) : filter.tag === event.tag;
+    if (!isMatch) return undefined;
+  } else {
+    const task = creates ? requestedTask(id, request) : await existingTask(store, id);
+    if (!task || !matches(filter, task)) return undefined;
+  }
+  const subjects = subjectsOfRequest(entry);
+  return { id, entry: { ...entry, value: NO_VALUE }, creates, subjects, event: event?.name };
 }
 
 /** The fields of a task that a filter tests. In a request from SQL they are not validated yet. */
@@ -157,9 +170,11 @@ async function existingTask(store: Store, id: string): Promise<TestedTask | unde
   return task && { ...task.spec, queue: positionOf(task.spec, task.state).queue };
 }
 
+function allows(wanted: unknown, own: unknown): boolean {
+  return wanted === undefined || [wanted].flat().some((each) => each === own);
+}
+
 function matches({ prefix = "", name, queue, tag }: RequestConditions, task: TestedTask): boolean {
-  const allows = (wanted: unknown, own: unknown) =>
-    wanted === undefined || [wanted].flat().some((each) => each === own);
   return (
     task.id.startsWith(prefix) &&
     allows(name, task.name) &&

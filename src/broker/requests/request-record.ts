@@ -18,6 +18,7 @@ import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { requireId, requireTaskName } from "../../task/keys/names.ts";
 import { parseRequestKey } from "../../task/keys/request-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
+import type { EventOfRequest } from "./event-request.ts";
 
 const OPERATIONS = ["enqueue", "signalOrStart", "signal", "cancel"] as const;
 /**
@@ -42,6 +43,8 @@ export interface RequestRecord {
   /** The name of the signal to send, and its value. */
   readonly signal?: string | undefined;
   readonly value?: unknown;
+  /** Set if the signal or cancel is that of an event. `id` then names no task. */
+  readonly event?: EventOfRequest;
   /** The options of a signal or cancel; from SQL, also those of the task. */
   readonly options?: object;
   /** Not stored: the options of a task from SQL, which `readRequest` moves here from `options`. */

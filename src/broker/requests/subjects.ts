@@ -6,6 +6,7 @@
  * One task may go by several subjects. Suppose that task `a` holds a `unique` key, and that a later
  * enqueue with this key has returned the id `b` and then joined `a`. Now `a`, `b` and the claim all
  * refer to one task. From a cancel of `b`, {@link SubjectSet.addAliases} gets to the other two.
+ * The ids of the events that would reach a task count as its subjects too (`event-order.ts`).
  */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { fieldsIn } from "../../base/values/json.ts";
@@ -23,6 +24,7 @@ import { joinedKey } from "../../task/keys/request-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { eventIdsOf } from "./event-request.ts";
 import { type RequestRecord, readRequest, uncheckedRequestIn } from "./request-record.ts";
 
 /** The task ids and claims that a call concerns. */
@@ -31,6 +33,8 @@ export interface Subjects {
   readonly claims: readonly string[];
   /** Those of `ids` whose existing tasks the call may change, as a signal or a cancel does. */
   readonly changed: readonly string[];
+  /** The ids of the events that would reach the task which a request creates. */
+  readonly events?: readonly string[];
 }
 
 /** The subjects of a signal, a cancel or another change. */
@@ -56,7 +60,10 @@ export function subjectsOfRecord({ op, id, task }: RequestRecord): Subjects {
 /** The subjects of a stored request; only its id if the request is invalid. */
 export function subjectsOfRequest(entry: NewValue): Subjects {
   try {
-    return subjectsOfRecord(readRequest(entry, PAYLOAD_BYTES_MAX));
+    const record = readRequest(entry, PAYLOAD_BYTES_MAX);
+    const { task } = record;
+    const events = task ? eventIdsOf(task.name, task.options.settings.tags) : [];
+    return { ...subjectsOfRecord(record), events };
   } catch {
     const { id } = uncheckedRequestIn(entry.value);
     return { ids: isId(id) ? [id] : [], claims: [], changed: [] };
@@ -73,8 +80,8 @@ export class SubjectSet {
     return this.#ids.size + this.#claims.size + this.#changed.size;
   }
 
-  add({ ids = [], claims = [], changed = [] }: Partial<Subjects>): void {
-    for (const id of ids) this.#ids.add(id);
+  add({ ids = [], claims = [], changed = [], events = [] }: Partial<Subjects>): void {
+    for (const id of [...ids, ...events]) this.#ids.add(id);
     for (const claim of claims) this.#claims.add(claim);
     for (const id of changed) this.#changed.add(id);
   }
@@ -91,7 +98,7 @@ export class SubjectSet {
     };
     // From a claim or a joined id (`b` above) to its task (`a`).
     await mapConcurrent([...this.#claims, ...[...this.#changed].map(joinedKey)], addTaskNamedAt);
-    // From a task to its claim, and to all ids that have joined it.
+    // From a task to its claim, to all ids that have joined it, and to its events.
     await mapConcurrent([...this.#changed], async (id) => {
       const [entry, joined] = await Promise.all([
         store.get(taskKey(id, "spec")),
@@ -99,7 +106,8 @@ export class SubjectSet {
       ]);
       const spec = entry && readOr(entry, decodeSpec);
       const claim = spec && claimOf(spec);
-      this.add({ ids: joined, claims: claim ? [claim] : [] });
+      const events = eventIdsOf(spec?.name, spec?.tags);
+      this.add({ ids: joined, claims: claim ? [claim] : [], events });
     });
   }
 

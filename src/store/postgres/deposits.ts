@@ -11,13 +11,20 @@ import { within } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { type Deposit, FOLLOWS_REQUEST, type NewValue, REQUEST_PREFIX } from "../inbox.ts";
+import {
+  type Deposit,
+  FOLLOWS_REQUEST,
+  type Moment,
+  type NewValue,
+  REQUEST_PREFIX,
+} from "../inbox.ts";
 import type { Revision } from "../store.ts";
 import { StoreRefusedError, StoreUnavailableError } from "../store-errors.ts";
 import { newestUpToSql, verdictOn } from "./continuity.ts";
 import type { Database } from "./database.ts";
 import { hasSqlState } from "./failure.ts";
 import { renamedText, upgradeAdvice } from "./schema-warnings.ts";
+import { newestIn } from "./sql/common.ts";
 import { formerNameSql } from "./sql/install.ts";
 import { hasRequestedSql } from "./sql/requests.ts";
 import { isRequestedSql } from "./sql/waiting-requests.ts";
@@ -81,6 +88,13 @@ export class Deposits {
       const hex = values[index];
       return typeof hex === "string" ? [{ key, value: Buffer.from(hex, "hex") }] : [];
     });
+  }
+
+  /** The newest revision, and the deposits that write under `prefix`, in one snapshot of `tx`. */
+  async momentIn(tx: CallerTransaction, prefix: string): Promise<Moment> {
+    const text = momentSql(this.#database.quotedSchema);
+    const [asOf, deposits] = JSON.parse((await this.#runInStore(tx, () => text, prefix)).answer);
+    return { asOf, deposits };
   }
 
   /**
@@ -233,6 +247,15 @@ function readSql({ quotedSchema: s, installed }: Database): string {
         (${depositValue})), 'hex') order by n)::text
       from json_array_elements_text($2::text::json) with ordinality k(name, n),
         convert_to(name, 'UTF8') wanted) end as answer`;
+}
+
+/** Selects, on the server `$1`, the moment for the prefix `$2`: `[17, ["refused/…"]]`. */
+function momentSql(s: string): string {
+  const deposits = `select encode(refused_key, 'escape')
+    from ${s}.inbox, convert_to($2::text, 'UTF8') prefix
+    where exists (select from unnest(other_keys) k where substr(k, 1, length(prefix)) = prefix)`;
+  return `select case when ${s}.server() <> $1::text then '${ELSEWHERE}'
+    else json_build_array(${newestIn(`${s}.log`)}, array(${deposits}))::text end as answer`;
 }
 
 function rowOf({ key, refusedKey, value, others }: Deposit): object {

@@ -20,6 +20,7 @@ const INTAKES_MAX = 2_000;
  * itself, and this class on demand. It reads first, so it writes nothing while no request waits.
  */
 export class RequestIntake implements StoreRequests {
+  readonly momentIn: StoreRequests["momentIn"];
   readonly #database: Database;
   readonly #search: RequestSearch;
   /**
@@ -30,7 +31,8 @@ export class RequestIntake implements StoreRequests {
   /** The last check found nothing, and `isUsed`, which only the full check updates, is true. */
   #mayCheckRowsOnly = false;
 
-  constructor(database: Database) {
+  constructor(database: Database, momentIn: StoreRequests["momentIn"]) {
+    this.momentIn = momentIn;
     this.#database = database;
     this.#search = new RequestSearch(database);
   }

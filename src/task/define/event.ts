@@ -41,6 +41,11 @@ export interface SendEventOptions {
    * left undone.
    */
   readonly id?: string | undefined;
+  /**
+   * Your open PostgreSQL transaction, as for `delay`. All calls are made after it has committed, or
+   * none is.
+   */
+  readonly tx?: object | undefined;
 }
 
 /** Something that has happened, and what it does to tasks; see `defineEvent`. */

@@ -25,11 +25,13 @@ export function requestedRange(id: string): KeyRange {
 /** Parses the key of a request. `marker` is the request's key in {@link requestedRange}. */
 export function parseRequestKey(
   key: string,
-): Record<"position" | "transaction" | "marker", string> {
+): Record<"position" | "transaction" | "marker", string> & { readonly number: number } {
   const [position = "", id = ""] = key.slice(REQUEST_PREFIX.length).split("#");
+  const [, number, transaction = ""] = position.split(".");
   return {
     position,
-    transaction: position.split(".")[2] ?? "",
+    number: Number(number),
+    transaction,
     marker: requestedRange(id).start + position,
   };
 }

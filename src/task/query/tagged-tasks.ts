@@ -18,6 +18,7 @@ import { stepTagPrefix, tagPrefix } from "../keys/tag-keys.ts";
 import { readTasks } from "../read/read-tasks.ts";
 import { hasTaskEnded, joinTask, readTask, type StoredTask } from "../read/task-reader.ts";
 import { generationOf, hasSteps } from "../records/current.ts";
+import type { SpecRecord } from "../records/records.ts";
 import { ownTags } from "../tags.ts";
 import { selectionOf } from "./filter.ts";
 import type { CollectedIds } from "./listing.ts";
@@ -39,6 +40,8 @@ export interface TagSearch {
   readonly tag: string;
   /** Leaves out a task that was enqueued, retried or tagged after this revision. */
   readonly asOf: Revision;
+  /** Exempts a task from that, because its call was made earlier, in a user's transaction. */
+  readonly isEarlier?: ((spec: SpecRecord) => boolean) | undefined;
 }
 
 /** One run of a task. Another task may get its id, and a retry begins another run. */
@@ -131,7 +134,7 @@ interface Tree extends TagCursor {
 /** Reads the task of an entry, and the first tasks below it. */
 async function readTree(search: TagSearch, entry: Entry): Promise<Tree> {
   const { key, createRevision } = entry;
-  const id = createRevision <= search.asOf ? idOfTagEntry(entry) : undefined;
+  const id = createRevision <= search.asOf || search.isEarlier ? idOfTagEntry(entry) : undefined;
   const task = id === undefined ? undefined : await readTask(search.store, id);
   // An entry outlives its task. Those below a task that has ended are being cancelled.
   if (!task || task.createRevision > entry.modRevision || hasTaskEnded(task)) {
@@ -176,10 +179,11 @@ function heirOf(search: TagSearch, task: StoredTask | undefined) {
 
 async function foundOf(search: TagSearch, task: StoredTask | undefined) {
   const { store, asOf } = search;
-  if (!task || !matches(search, task) || task.createRevision > asOf) return undefined;
+  if (!task || !matches(search, task)) return undefined;
   const { id, createRevision, specRevision, stateRevision } = task;
   const found: FoundTask = { id, createRevision, generation: generationOf(task.state) };
-  if (Math.max(specRevision, stateRevision) <= asOf) return found;
+  if (Math.max(specRevision, stateRevision) <= asOf || search.isEarlier?.(task.spec)) return found;
+  if (createRevision > asOf) return undefined;
   try {
     const before = await readTask(new PastStore(store, async () => asOf), id);
     return before && matches(search, before) && isSameRun(found, before) ? found : undefined;

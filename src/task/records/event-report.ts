@@ -5,4 +5,9 @@ export interface EventReport {
   readonly signalled: number;
   /** Includes running tasks, which were asked to stop. */
   readonly cancelled: number;
+  /** The send had `tx`. Its calls are made after the commit, so it has counted none. */
+  readonly requested?: true | undefined;
 }
+
+/** The report of a send with `tx`. */
+export const REQUESTED: EventReport = { started: 0, signalled: 0, cancelled: 0, requested: true };

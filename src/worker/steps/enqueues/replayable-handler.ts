@@ -45,7 +45,10 @@ export class ReplayableHandler implements ReplayableHere {
   ): Promise<EventReport> {
     const notes = this.#notesHere();
     if (!notes) return send();
-    const note = notes.noteFor(event, this.#prefix, () => `${this.#prefix}${digestOf()}`);
+    const note = notes.noteFor(event, this.#prefix, () => {
+      const digest = digestOf();
+      return digest && `${this.#prefix}${digest}`;
+    });
     if (note?.sent?.report) return { ...note.sent.report };
     const sent = send().then((report) => {
       if (note) note.sent = { enqueued: "created", report: { ...report } };
