@@ -66,7 +66,7 @@ async function requestsOf(
   const collecting = inboxOver(inbox, {
     async put(_tx, deposits) {
       // An ordinary deposit would overtake the earlier calls, so the producer makes it a request.
-      if (deposits.some(({ key }) => !key.startsWith(REQUEST_PREFIX))) throw FOLLOWS_REQUEST;
+      if (!deposits[0]?.key.startsWith(REQUEST_PREFIX)) throw FOLLOWS_REQUEST;
       requests.push(...deposits);
       return 0;
     },

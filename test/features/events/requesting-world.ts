@@ -90,6 +90,8 @@ export async function requestingWorld(tasks: readonly RegisteredTask[], options:
     payments,
     /** One pass; resolves to whether no event needs another. */
     pass: () => world.drive(pass()),
+    /** The same, for `hold`. */
+    beginPass: pass,
     /** All passes, by so many processes at once. */
     carryOut: (processes = 1) =>
       world.drive(

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import type { Codec } from "../../../src/codec/index.ts";
 import { defineEvent, defineSignal, defineTask, type Middleware } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { putting } from "../../support/commit-holds.ts";
 import { useThirdLayout } from "../../support/first-layout.ts";
 import { createWorld } from "../../support/world.ts";
 import { ANNA, BEN, type Bill, billing, NOBODY, payment, statesOf, tagOf } from "./billing.ts";
@@ -148,6 +149,23 @@ test("a wide event holds up only what depends on it, however long it takes", asy
   expect(world.payments()).toHaveLength(451);
   expect(world.payments("oldest")).toEqual(["anna", "later"]);
   expect(world.keys("request")).toEqual([]);
+});
+
+test.each([
+  ["sets no progress back", 1],
+  ["leaves no cursor behind", 2],
+])("a process that others have overtaken %s", async (_, passes) => {
+  const { tasks, plan, paid } = billing();
+  await using world = await requestingWorld(tasks);
+  await world.drive(plan.delayMany(times(450, ANNA)));
+  await world.commit((tx) => paid.send(ANNA, { tx }));
+  const held = await world.hold(putting("requested/#"), world.beginPass);
+  for (let pass = 0; pass < passes; pass += 1) await world.pass();
+  const cursors = world.keys("requested/#");
+  await held.release();
+  expect(world.keys("requested/#")).toEqual(cursors);
+  await world.pass();
+  expect([world.payments().length, world.keys("request")]).toEqual([450, []]);
 });
 
 /** Encodes with the first tag as the key, unless that is in `lost`. */

@@ -168,7 +168,9 @@ test("events: after a SIGKILL, two processes finish a send, and double no signal
 test("events: a send needs no other connection than that of its transaction", async () => {
   const store = newStoreIn(server().url);
   await using proxy = await TcpProxy.start({ host: "127.0.0.1", port: server().port });
-  await using shop = await openShop(Object.assign(new URL(store), { port: proxy.endpoint.port }).href);
+  await using shop = await openShop(
+    Object.assign(new URL(store), { port: proxy.endpoint.port }).href,
+  );
   await shop.dunning.delay(ANNA, { id: "before" });
   await using tx = await begin(store);
   proxy.mode = "refuse";
