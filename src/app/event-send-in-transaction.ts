@@ -21,7 +21,7 @@ import { limitsOf } from "../store/limits.ts";
 import type { CheckedSend, EventCall } from "../task/define/checked-send.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
 import { tagPrefix } from "../task/keys/tag-keys.ts";
-import { type EventReport, REQUESTED } from "../task/records/event-report.ts";
+import { type EventReport, REQUESTED_REPORT } from "../task/records/event-report.ts";
 import { INDEX_LAYOUT, type LayoutNeed, requireLayout } from "../task/records/meta.ts";
 import type { AppHost } from "./enqueuers.ts";
 import { carryOutSend } from "./event-send.ts";
@@ -37,7 +37,7 @@ export async function requestSend(
   tx: unknown,
 ): Promise<EventReport> {
   const services = hosts[0]?.app.services;
-  if (!services) return { ...REQUESTED };
+  if (!services) return { ...REQUESTED_REPORT };
   if (hosts.some(({ app }) => app.services !== services)) {
     throw new InvalidOptionsError(
       `With tx, all tasks of event ${send.event} must belong to one app. List them in one ` +
@@ -53,7 +53,7 @@ export async function requestSend(
     await inbox.put(tx, []);
     await carryOutSend(send, hosts);
   }
-  return { ...REQUESTED };
+  return { ...REQUESTED_REPORT };
 }
 
 async function requestsOf(

@@ -14,7 +14,7 @@ import { idempotencyRecordKey } from "../../task/keys/claim-keys.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
-import { type EventReport, REQUESTED } from "../../task/records/event-report.ts";
+import { type EventReport, REQUESTED_REPORT } from "../../task/records/event-report.ts";
 import type { ClaimRecord } from "../../task/records/records.ts";
 import { claimWrites } from "../moves/claim-part.ts";
 import { ID_RETENTION } from "../moves/retention.ts";
@@ -50,7 +50,7 @@ export async function beginSend(
   return reads[0] ? stateOf(reads[0]) : { asOf: revision };
 }
 
-/** Records the send with `tx` that has this `sendId`. Returns the state of another that was first. */
+/** Records the send `sendId`, which has `tx`. Returns the state of another that was first. */
 export async function recordRequestedSend(
   store: Store,
   once: string,
@@ -58,7 +58,7 @@ export async function recordRequestedSend(
   now: number,
 ): Promise<SendState | undefined> {
   const key = idempotencyRecordKey(once);
-  const writes = recordWrites(key, now, REQUESTED, sendId);
+  const writes = recordWrites(key, now, REQUESTED_REPORT, sendId);
   const [result] = await store.commit([{ guards: [keyAbsent(key)], writes, otherwise: [key] }]);
   const [first] = (result as PartResult).reads;
   return first && readOr(first, decodeClaim)?.id !== sendId ? stateOf(first) : undefined;

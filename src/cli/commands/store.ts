@@ -30,7 +30,7 @@ const UPGRADE_HELP = `
 Run it after you have upgraded etask in all processes; they can keep running. With layout 4, lists
 and bulk changes read an index instead of all tasks. The command waits ${FILL_DELAY_MS / 1_000} s
 until all processes know of the layout, and then reads each task once. If it is interrupted, run it
-again.
+again. An event's send with tx needs layout 4 too.
 
 Older releases cannot open the store afterwards, and there is no way back. The command refuses while
 a known worker, Beat or node is older. It cannot check producers, or Beats that do not lead.

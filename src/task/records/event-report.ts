@@ -10,4 +10,9 @@ export interface EventReport {
 }
 
 /** The report of a send with `tx`. */
-export const REQUESTED: EventReport = { started: 0, signalled: 0, cancelled: 0, requested: true };
+export const REQUESTED_REPORT: EventReport = {
+  started: 0,
+  signalled: 0,
+  cancelled: 0,
+  requested: true,
+};

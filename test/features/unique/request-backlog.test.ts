@@ -19,6 +19,7 @@ async function open() {
     isUsed: true,
     isWaiting: async () => database.waiting().length > 0,
     search: async (filter) => database.search(filter),
+    momentIn: () => expect.unreachable(),
     behindLarge: async () => [],
     takeIn: async () => void database.takeIn(),
     takeInAhead: async (rows) => void database.takeIn(rows.map(({ number }) => number)),
