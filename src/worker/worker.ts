@@ -6,6 +6,7 @@
  * again and begins a new life, until it is stopped. The slots, and the runners of isolated tasks,
  * last through all lives.
  */
+
 import { hostname } from "node:os";
 import { runLoop } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -27,6 +28,7 @@ import type { Part } from "../store/part.ts";
 import type { PartResult } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
 import { Coder } from "../task/codec/coder.ts";
+import { hasDeadline } from "../task/define/timeout.ts";
 import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
@@ -396,11 +398,13 @@ async function registerLife(
   const { Life } = LIFE.loaded ?? (await LIFE.load());
   const { options, registry, slots, headroom } = deps;
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
+  const deadlines = registry.tasks.filter(hasDeadline).map(({ name }) => name);
   const record: WorkerRecord = {
     host: hostname(),
     pid: process.pid,
     queues: options.queues,
     kinds: registry.names,
+    ...(deadlines.length > 0 && { deadlines }),
     concurrency: slots.capacity,
     startedAt: deps.runtime.clock.now(),
     version: VERSION,

@@ -204,7 +204,7 @@ export function resolveCancel(options: CancelOptions): { graceMs: number; author
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `by` or `reason` is not a short string. */
-export function whoAndWhy({ reason, by }: Author): Author {
+export function whoAndWhy({ reason, by }: { reason?: unknown; by?: unknown }): Author {
   return {
     ...(reason === undefined ? {} : { reason: requireText("reason", reason, REASON_LENGTH_MAX) }),
     ...(by === undefined ? {} : { by: requireText("by", by, BY_LENGTH_MAX) }),

@@ -50,7 +50,7 @@ export interface QueueLoad {
   /** The pause of the queue, if it is paused. */
   readonly paused: PauseView | undefined;
   /** The settings for its tasks. */
-  readonly settings: Omit<QueueRecord, "paused">;
+  readonly settings: Omit<QueueRecord, "paused" | "typesAt">;
   /** Revision of the last change of its pause or settings; 0 if there was none. */
   readonly revision: Revision;
 }
@@ -80,7 +80,9 @@ export async function viewQueues(
 ): Promise<QueueLoad[]> {
   const settings = await readSettings(store);
   const depths = await readDepths(store, now);
-  const configured = [...settings].filter(([, { record }]) => Object.keys(record).length > 0);
+  const configured = [...settings].filter(([, { record }]) =>
+    Object.keys(record).some((field) => field !== "typesAt"),
+  );
   const names = new Set([
     ...depths.keys(),
     ...(usesSmallSamples(store) ? [] : await scheduledOrFailedQueues(store, now)),
@@ -107,7 +109,7 @@ export async function viewQueue(store: Store, queue: string, now: number): Promi
 function queueViewer(workers: readonly LiveWorker[], running: RunningList) {
   const byQueue = Map.groupBy(running.tasks, ({ queue }) => queue);
   return (queue: string, depth = NO_DEPTH, stored?: StoredSettings): QueueLoad => {
-    const { paused, ...settings }: QueueRecord = stored?.record ?? {};
+    const { paused, typesAt: _notASetting, ...settings }: QueueRecord = stored?.record ?? {};
     return {
       queue,
       ...depth,

@@ -51,3 +51,8 @@ export function resolveTimeout(given: Duration | TimeoutOptions): TimeoutRecord 
 function withGrace(softMs: number): TimeoutRecord {
   return { softMs, hardMs: softMs + GRACE_MS };
 }
+
+/** Whether a definition's tasks end at some time, even if they are only waiting. */
+export function hasDeadline(task: { expiresIn?: unknown; totalTimeout?: unknown }): boolean {
+  return (task.expiresIn ?? task.totalTimeout) !== undefined;
+}

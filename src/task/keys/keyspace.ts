@@ -376,7 +376,10 @@ export function queueKey(queue: string): string {
   return `${PREFIX.queue}${queue}`;
 }
 
-/** The settings of all queues. */
+/** The paused task types, which hold in all queues. No queue has this name. */
+export const PAUSED_TYPES_KEY: string = queueKey("*");
+
+/** The settings of all queues, and {@link PAUSED_TYPES_KEY}. */
 export const QUEUES_RANGE: KeyRange = prefixRange(PREFIX.queue);
 
 /** `schedule/{name}`: a schedule with its last and next run. */

@@ -30,6 +30,8 @@ const QUEUE = {
   concurrency: "number?",
   /** Most ended tasks to keep, and most bytes of them, whatever their age. */
   keep: "keep?",
+  /** Not a setting: a worker must know the paused types of this revision (`broker/types.ts`). */
+  typesAt: "number?",
 } as const;
 
 /** `queue/{queue}`: the settings of a queue. Every field may be absent. */
