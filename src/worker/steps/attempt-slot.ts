@@ -126,8 +126,10 @@ export class AttemptSlot implements HostSlot {
   }
 
   async #regainSlot(isByTimer: boolean): Promise<boolean> {
-    // A paused queue stops a handler in memory, just as it would stop its replay (engine rule 1).
-    if (this.#deps.settings.of(this.#run.attempt.position.queue).record.paused) return false;
+    // A pause stops a handler in memory, just as it would stop its replay (engine rule 1).
+    const { settings } = this.#deps;
+    const { position, ready } = this.#run.attempt;
+    if (settings.of(position.queue).record.paused || settings.isPaused(ready.name)) return false;
     const hasSlot = (await this.#run.slot?.regain(isByTimer)) ?? true;
     if (hasSlot) this.#endRest?.();
     return hasSlot;

@@ -15,6 +15,7 @@ import { stageOfTake } from "../../broker/space/stages.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { lossesOf } from "../../task/records/current.ts";
+import { limitsToPass } from "../../task/records/index-entries.ts";
 import type { ObstacleCode } from "../../task/records/process-records.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts";
@@ -32,7 +33,14 @@ export interface StartObstacle {
    * Only an {@link ObstacleCode} is reported to people. `over`: the task has expired, or its
    * workflow has ended, so the Beat will end it.
    */
-  readonly code: ObstacleCode | "over" | "elsewhere" | "kind-unknown" | "places-taken" | "taking";
+  readonly code:
+    | ObstacleCode
+    | "over"
+    | "elsewhere"
+    | "kind-unknown"
+    | "type-paused"
+    | "places-taken"
+    | "taking";
   /** Completes the sentence "worker X …" while a task of `queue` waits. */
   text(queue: string): string;
 }
@@ -41,6 +49,7 @@ export interface StartObstacle {
 export interface CanRunDeps {
   readonly options: Pick<ResolvedWorkerOptions, "concurrency" | "scale" | "idle" | "queues">;
   readonly tasks: Pick<Registry, "find">;
+  readonly settings: QueueSettings;
   /** Knows the tasks whose workflows have ended or are being cancelled. */
   readonly endedTrees: Pick<EndedTrees, "shouldSkip">;
   /** Knows the tasks whose handlers still run here from before the store lost writes. */
@@ -50,7 +59,6 @@ export interface CanRunDeps {
 /** What is needed to decide whether a worker may start a task now. */
 export interface StartDeps extends CanRunDeps {
   readonly slots: Slots;
-  readonly settings: QueueSettings;
   readonly probation: Probation;
   /** Tells for how long to leave the retry of a task that has failed here to other workers. */
   readonly retries: Pick<RetryHandoff, "holdBack">;
@@ -68,6 +76,7 @@ const QUEUE_BLOCKED = -1;
 const OBSOLETE = obstacle("over", () => "leaves it to the Beat");
 const LEFT_TO_OTHERS = obstacle("elsewhere", () => "leaves it to other workers");
 const TYPE_UNKNOWN = obstacle("kind-unknown", () => "does not know its task type");
+const TYPE_PAUSED = obstacle("type-paused", () => "starts no tasks of a paused type");
 const PAUSED = obstacle(
   "paused",
   (queue) => `starts no tasks from queue ${queue}, which is paused`,
@@ -80,6 +89,7 @@ const QUEUE_LIMIT = obstacle(
 const NO_IDLE_HOST = obstacle("no-idle-host", () => "has no capacity for idle tasks");
 const SPARE_SLOT = obstacle("spare-place", () => "reserves its last free slot for non-idle tasks");
 
+const AWAITS_PAUSE = obstacle("taking", () => "has yet to learn which task type was paused");
 const TAKING = obstacle("taking", (queue) => `is taking the first task in queue ${queue}`);
 
 /** The obstacle in a store that is nearly full; see `broker/space/stages.ts`. */
@@ -104,6 +114,7 @@ export function obstacleTo(
   const general = workerObstacle(task, here) ?? queueObstacle(queue, here);
   if (general) return general;
   if (isTooLate(task, here.runtime.clock.now())) return OBSOLETE;
+  if (here.settings.isPaused(task.record.name)) return TYPE_PAUSED;
   const { suspectOfOther } = here.probation;
   if (suspectOfOther && isSuspect(task.record))
     return besideSuspect(suspectOfOther, "suspected task");
@@ -126,7 +137,18 @@ export function workerObstacle(task: ReadyEntry, worker: CanRunDeps): StartObsta
     const wouldBlockOnlySlot = concurrencyMax(worker.options) === 1 && !isPreemptible(record);
     if (!worker.options.idle || wouldBlockOnlySlot) return LEFT_TO_OTHERS;
   }
-  return worker.tasks.find(record.name) ? undefined : TYPE_UNKNOWN;
+  if (!worker.tasks.find(record.name)) return TYPE_UNKNOWN;
+  const isSkipped = worker.settings.isPaused(record.name) && !mayHoldUpOthers(task, worker);
+  return isSkipped ? TYPE_PAUSED : undefined;
+}
+
+/**
+ * Whether the tasks behind this one may have to wait for it while its type is paused. It then stays
+ * in memory, where `picker.ts` or `limits/subqueue-selector.ts` stops at it.
+ */
+function mayHoldUpOthers({ record, position }: ReadyEntry, worker: CanRunDeps): boolean {
+  if (isStrict(position.queue, worker)) return true;
+  return limitsToPass(record, record).some(({ kind }) => kind === "unfinished");
 }
 
 /** What keeps all tasks of a queue from starting now, even those that would join a batch. */
@@ -134,6 +156,7 @@ export function queueObstacle(queue: string, here: StartDeps): StartObstacle | u
   const { suspect } = here.probation;
   if (suspect) return besideSuspect(suspect, "task");
   if (here.settings.of(queue).record.paused) return PAUSED;
+  if (here.settings.awaitsPause(queue)) return AWAITS_PAUSE;
   if (!here.space.allows("write")) return NO_SPACE;
   return here.strictTakes.has(queue) ? TAKING : undefined;
 }

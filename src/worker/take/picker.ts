@@ -13,7 +13,7 @@
  * one should take it. `taking-source.ts` explains `order`, `level` and `claimAbove`.
  */
 
-import type { ReadyEntry } from "../../broker/moves/take.ts";
+import { isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
@@ -73,9 +73,9 @@ export interface Pressure {
 }
 
 /**
- * What to do with the next task. `drop`: it has expired, or its workflow has ended.
- * `wait-for-slot`: skip its queue, and let no later task get a slot before it. `pass-over`: it
- * keeps its place, but the tasks behind it may start.
+ * What to do with the next task. `drop`: it has expired, its workflow has ended, or its type is
+ * paused. `wait-for-slot`: skip its queue, and let no later task get a slot before it.
+ * `pass-over`: it keeps its place, but the tasks behind it may start.
  */
 type HeadAction = "pick" | "drop" | "pass-over" | "skip-queue" | "wait-for-slot" | "stop";
 
@@ -195,16 +195,36 @@ export class Picker {
    * in the others goes on. In a strict queue no task may pass it.
    */
   #sources(): Sources {
-    const followers = this.#deps.followers();
+    const all = this.#deps.followers();
+    const followers = this.#deps.settings.hasPausedTypes ? this.#withoutHeldUpQueues(all) : all;
     if (this.#deps.space.allows("begin")) return followers;
     return followers.filter(({ queue, window: { head } }) => {
       return !head || !waitsForSpace(head, this.#deps) || isStrict(queue, this.#deps);
     });
   }
 
+  /** Leaves out the strict queues that begin with a paused task: their tasks need no slot. */
+  #withoutHeldUpQueues(followers: Sources): Sources {
+    const { settings, runtime } = this.#deps;
+    const firsts = new Map<string, TakingSource["window"]>();
+    for (const { queue, window } of followers) {
+      const order = isStrict(queue, this.#deps) ? window.headOrder : undefined;
+      const earliest = firsts.get(queue)?.headOrder;
+      if (order && (earliest === undefined || order < earliest)) firsts.set(queue, window);
+    }
+    return followers.filter(({ queue }) => {
+      const first = firsts.get(queue)?.head;
+      if (!first || !settings.isPaused(first.record.name)) return true;
+      // An expired task has yet to be dropped.
+      return isTooLate(first, runtime.clock.now());
+    });
+  }
+
   #actionFor(window: NextTask, head: ReadyEntry, tally: SlotTally, withIdle: boolean): HeadAction {
     const code = obstacleTo(head, this.#deps, tally)?.code;
     if (code === "over") return "drop";
+    if (code === "type-paused")
+      return isStrict(head.position.queue, this.#deps) ? "skip-queue" : "drop";
     if (head.position.idle && !withIdle) return "stop";
     if (code === undefined) return this.#isEligible(window, head, tally) ? "pick" : "skip-queue";
     if (code === "beside-suspect") {

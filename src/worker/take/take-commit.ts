@@ -74,11 +74,14 @@ export class TakeCommit {
    * these revisions, even if newer settings arrive while the budgets are charged.
    */
   readonly #pickedUnder = new Map<string, Revision>();
+  /** The same for the paused task types. */
+  readonly #typesRevision: Revision | undefined;
 
   constructor(deps: TakeCommitDeps, reservations: readonly Reservation[]) {
     this.#deps = deps;
     this.#reservations = reservations;
     this.#pickedAt = deps.runtime.clock.monotonic();
+    this.#typesRevision = deps.settings.typesRevision;
     for (const { entry } of reservations) {
       const { queue } = entry.position;
       this.#pickedUnder.set(queue, deps.settings.of(queue).revision);
@@ -136,7 +139,8 @@ export class TakeCommit {
     const listId = takenBatches.begin();
     const hasSuspect = entries.some(({ record }) => isSuspect(record));
     const beside = hasSuspect ? probation.takesSuspects(listId) : undefined;
-    const taker = { ...guards.current(), settingsRevision, beside };
+    const typesRevision = this.#typesRevision;
+    const taker = { ...guards.current(), settingsRevision, typesRevision, beside };
     try {
       const take = takeBatch(taker, listId, entries, runtime.clock.now());
       const results = await commitUntilKnown(store, take.parts, runtime, session.lost, stop);
@@ -195,8 +199,9 @@ export class TakeCommit {
     attempts: readonly Attempt[],
     stillWaiting: readonly HeldBack[],
   ): void {
-    for (const { entry, settings, revision, refusedAt } of stillWaiting) {
+    for (const { entry, settings, types, revision, refusedAt } of stillWaiting) {
       this.#deps.guards.noteVoidedAt(refusedAt);
+      this.#deps.settings.noteTypes(types);
       this.#deps.settings.note(entry.position.queue, settings, revision);
     }
     const attemptsById = new Map<string, Attempt>();

@@ -16,6 +16,7 @@ export interface TakeGuardsDeps {
  *
  * - the worker's session is alive;
  * - the settings of the task's queue are those that the worker knows;
+ * - with `queues: "*"`, so are the paused task types (`broker/types.ts`);
  * - the worker's `refused` key is unchanged. The worker rewrites this key to void all takes that it
  *   has sent so far, so that a delayed duplicate of a refused take cannot apply later
  *   (`broker/moves/refused-takes.ts`).
@@ -42,6 +43,7 @@ export class TakeGuards {
       release,
       alive: session.alive(),
       settingsRevision: (queue) => settings.of(queue).revision,
+      typesRevision: settings.typesRevision,
       refusedAt: this.#refusedAt,
     };
   }

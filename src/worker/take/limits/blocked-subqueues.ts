@@ -76,6 +76,11 @@ export class BlockedSubqueues<Item> {
     return (this.#blocked.get(semaphore)?.size ?? 0) > 0;
   }
 
+  /** The position of the first subqueue that waits for this semaphore, if that is blocked. */
+  firstWaitingFor(semaphore: string): string | undefined {
+    return this.#blocked.get(semaphore)?.first?.[0];
+  }
+
   /** The subqueue that waits for this semaphore, if it is the only one. */
   onlyWaiterFor(semaphore: string): Item | undefined {
     const subqueues = this.#blocked.get(semaphore);

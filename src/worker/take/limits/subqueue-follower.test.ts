@@ -54,6 +54,7 @@ test("subqueue follower: other work runs after a few subqueues of a page", async
       changed: () => {},
       space: { allows: () => true },
       isStrict: () => false,
+      settings: { hasPausedTypes: false, isPaused: () => false },
       arbiter: new Arbiter({
         runtime,
         worker: "w",

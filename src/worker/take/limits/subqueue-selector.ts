@@ -8,6 +8,7 @@
  *
  * - If a limit is exhausted, the subqueue is blocked until that limit may have a permit again.
  * - If the store has no space for the task, it is blocked for a moment.
+ * - If its type is paused, it is dropped from memory, or holds up its key (`paused-keys.ts`).
  * - If another worker should take the task, the subqueue is left to the others.
  * - If the task has expired, or costs more than a whole budget, it is dropped from memory. When the
  *   budget is raised, the subqueues are listed again.
@@ -22,6 +23,7 @@ import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { YIELD_MS } from "../arbiter/arbiter.ts";
 import { waitsForSpace } from "../may-start.ts";
 import { mayHavePermits } from "./keys-only.ts";
+import { isHeldBefore, pauseSemaphoresOf } from "./paused-keys.ts";
 import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { NextChoice, SubqueueIndex } from "./subqueue-index.ts";
 import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
@@ -115,6 +117,7 @@ export class SubqueueSelector {
     }
     if (subqueue.keysOnly && mayHavePermits(head, permits))
       return this.#awaitValues(subqueue, head);
+    if (this.#setAsideForPause(subqueue, head, position)) return "continue";
     const obstacle = permits.obstacle(limitsNeeded(head), head);
     if (obstacle) {
       if (obstacle.budget) permits.noteBudgetWait(limitsNeeded(head), head, obstacle);
@@ -132,6 +135,25 @@ export class SubqueueSelector {
     if (chosen) return { subqueue, position, entry: chosen.entry, eligible: chosen.eligible };
     this.#leaveToOthers(subqueue, position, head);
     return "continue";
+  }
+
+  /** Blocks the subqueue, or drops its first task, if a pause demands it. Returns whether it did. */
+  #setAsideForPause(subqueue: CachedSubqueue, head: ReadyEntry, position: string): boolean {
+    const { settings, isStrict } = this.#deps;
+    // The type of a keys-only task is unknown. In a strict queue, the picker stops at a paused one.
+    if (!settings.hasPausedTypes || subqueue.keysOnly || isStrict()) return false;
+    const table = this.#table;
+    const isPaused = settings.isPaused(head.record.name);
+    const semaphore = pauseSemaphoresOf(head, this.#deps).find(
+      (each) => isPaused || isHeldBefore(table, each, position),
+    );
+    if (semaphore !== undefined) {
+      table.block(subqueue, { semaphore, until: Number.POSITIVE_INFINITY });
+    } else if (isPaused) {
+      subqueue.feed.window.takeHead();
+      table.update(subqueue);
+    }
+    return semaphore !== undefined || isPaused;
   }
 
   /** Requests the values of a keys-only subqueue that is next, unless it can be blocked instead. */

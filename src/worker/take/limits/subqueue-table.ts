@@ -21,6 +21,7 @@ import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import { SubqueueChoice, type SubqueueChoiceDeps } from "../arbiter/subqueue-choice.ts";
 import type { StartDeps } from "../may-start.ts";
 import { PickedEntries } from "../picked-entries.ts";
+import type { QueueSettings } from "../queue-settings.ts";
 import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
 import { LoadWaits } from "./load-waits.ts";
 import type { PermitView } from "./permit-view.ts";
@@ -49,6 +50,7 @@ const LOADING: SubqueueState = { name: "loading" };
 
 /** Dependencies of the subqueues of one queue. */
 export interface SubqueuesDeps extends FeedDeps, SubqueueChoiceDeps, Pick<StartDeps, "space"> {
+  readonly settings: Pick<QueueSettings, "isPaused" | "hasPausedTypes">;
   readonly permits: PermitView;
 }
 

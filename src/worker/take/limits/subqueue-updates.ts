@@ -17,6 +17,7 @@ import { afterKey } from "../../../store/range.ts";
 import type { Revision, WatchEvent } from "../../../store/store.ts";
 import { rangeOfOwnSubqueue } from "../../../task/keys/limit-keys.ts";
 import { readReady } from "../read-ready.ts";
+import { recheckIfHeld } from "./paused-keys.ts";
 import { type CachedSubqueue, limitsNeeded } from "./subqueue.ts";
 import type { SubqueueHead } from "./subqueue-heads.ts";
 import type { SubqueuesDeps, SubqueueTable } from "./subqueue-table.ts";
@@ -92,6 +93,8 @@ export class SubqueueUpdates {
     const { start } = rangeOfOwnSubqueue(event.key);
     const cached = table.cached.get(start);
     cached?.eventsToReplay?.push(event);
+    if (this.#deps.settings.hasPausedTypes)
+      recheckIfHeld(table, cached ?? table.evicted.get(start));
     if (event.type === "delete") {
       this.#applyDeletion(event, start, cached);
       return;

@@ -70,6 +70,7 @@ function createSubqueues() {
     changed: () => {},
     space: { allows: () => true },
     isStrict: () => false,
+    settings: { hasPausedTypes: false, isPaused: () => false },
     arbiter: new Arbiter({
       runtime,
       worker: "w",
