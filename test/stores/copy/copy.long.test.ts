@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { type Copy, copyStore } from "../../../src/app/copy/copy-store.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
-import { createApp, openStore } from "../../../src/index.ts";
+import { createApp, defineTask, openStore } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { CopyTarget } from "../../../src/store/postgres/copy-target.ts";
 import { installSql } from "../../../src/store/postgres/sql/install.ts";
@@ -95,6 +95,25 @@ test("store copy: a dry run changes nothing; a copy keeps revisions, and continu
   const listed = await pair.etask("tasks", "list");
   expect(listed).toMatchObject(refusal(`has moved to ${to.replace("admin@", "")}.`));
   expect(listed.stderr).not.toMatch(/hunter2|upgrad/);
+});
+
+test("store copy: a paused type stays paused, and other types of its queue run", async () => {
+  await using pair = await openPair(1);
+  const tasks = ["mail", "other"].map((name) => defineTask({ name, run: () => name }));
+  const options = { tasks, logger: false } as const;
+  {
+    await using app = await createApp({ store: pair.from, ...options });
+    await app.types.pause("mail");
+    await app.createWorker().start();
+    // A repeat marks the queue of the worker.
+    await app.types.pause("mail");
+  }
+  expect(await copy(pair.from, pair.to)).toMatchObject({ code: 0 });
+  await using app = await createApp({ store: pair.to, ...options });
+  await app.createWorker({ concurrency: 1 }).start();
+  expect(await (await app.tasks.enqueue("other", 1, { priority: 0 })).result()).toBe("other");
+  expect(await app.queues.get("default")).toMatchObject({ waiting: 1 });
+  expect(await app.types.resume("mail")).toMatchObject({ changed: true });
 });
 
 test.concurrent("store copy: a running producer of the previous release loses no task", async () => {

@@ -126,6 +126,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["list", BAD],
     ["drain get pause purge resume set", "other", BAD],
   ],
+  Types: [["pause resume", "job", BAD]],
   Limits: [
     ["list", BAD],
     ["get pause remove resume set", "job", BAD],
