@@ -26,7 +26,8 @@ function counting() {
 
 async function expectPassed(world: World, count: number, limit: Limit | undefined) {
   const { seen, define } = createStarts();
-  const [held, other] = [define("held", limit && { limit }), define("other", limit && { limit })];
+  const limited = limit ? { limit } : {};
+  const [held, other] = [define("held", limited), define("other", limited)];
   const { reads, options } = counting();
   const app = await world.app([held, other], options);
   await app.types.pause("held");
@@ -173,7 +174,7 @@ test("a paused task in a strict queue preempts no idle task", async () => {
   await app.types.pause("held");
   const options = { concurrency: 1, queues: ["default", "strict"], idle: ROOMY };
   await world.drive(app.createWorker(options).start());
-  await world.drive(idle.delay());
+  await world.drive(idle.delay(undefined));
   await world.until(() => starts === 1);
   await world.drive(held.delay(1));
   await world.clock.advance(20_000);

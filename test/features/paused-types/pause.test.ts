@@ -115,7 +115,7 @@ test.each(["1s", "1m"] as const)(
     });
     const app = await world.app([flow]);
     await world.drive(app.createWorker().start());
-    const handle = await world.drive(flow.delay());
+    const handle = await world.drive(flow.delay(undefined));
     await world.clock.advance(100);
     await app.types.pause("flow");
     await world.clock.advance(120_000);
@@ -192,7 +192,7 @@ test("parts of a canvas, children and chunks of a map wait with their type", asy
   const app = await world.app([first, mail, parent, both]);
   await world.drive(app.createWorker().start());
   await app.types.pause("mail");
-  const handles = [await world.drive(both.delay(1)), await world.drive(parent.delay())];
+  const handles = [await world.drive(both.delay(1)), await world.drive(parent.delay(undefined))];
   await world.clock.advance(60_000);
   expect(seen).toEqual([]);
   await app.types.resume("mail");
@@ -234,10 +234,10 @@ test("a paused task can be cancelled; its undos wait for the resume", async () =
   });
   const app = await world.app([trip]);
   await world.drive(app.createWorker().start());
-  const begun = await world.drive(trip.delay());
+  const begun = await world.drive(trip.delay(undefined));
   await world.clock.advance(10_000);
   await app.types.pause("trip");
-  const fresh = await world.drive(trip.delay());
+  const fresh = await world.drive(trip.delay(undefined));
   await world.drive(Promise.all([begun.cancel(), fresh.cancel()]));
   await world.clock.advance(60_000);
   expect(await fresh.state()).toMatchObject({ state: "cancelled" });

@@ -1,7 +1,7 @@
 /** No task is taken once a pause has returned, even by a worker that has not seen it. */
 import { describe, expect, test } from "vitest";
 import { chain } from "../../../src/canvas/index.ts";
-import { batched, defineTask, type WorkerOptions } from "../../../src/index.ts";
+import { type BaseTask, batched, defineTask, type WorkerOptions } from "../../../src/index.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { Store } from "../../../src/store/store.ts";
@@ -20,7 +20,7 @@ describe.each(QUEUES.map((queues) => ({ queues })))("with queues $queues", ({ qu
     async (kind) => {
       await using world = createWorld();
       const { seen, define } = createStarts();
-      const job = {
+      const job: BaseTask<number, unknown> = {
         plain: () => define("job"),
         limited: () => define("job", { limit: { running: 2 } }),
         idle: () => define("job", { when: "idle" }),
@@ -71,7 +71,7 @@ describe.each(QUEUES.map((queues) => ({ queues })))("with queues $queues", ({ qu
         await operator.types.pause("job");
         const endsAndTakes = (part: Part) =>
           writing("hand/")(part) && part.writes.some(({ key }) => key.startsWith("task/"));
-        const enqueue = () => way === "a new task" && job.delay(1);
+        const enqueue = async () => way === "a new task" && job.delay(1);
         await (await world.hold(endsAndTakes, enqueue)).release();
         await world.clock.advance(10_000);
         expect(seen).toEqual([]);

@@ -1,6 +1,8 @@
-import { defineTask, type TaskOptions } from "../../../src/index.ts";
+import { type BaseTask, defineTask, type TaskOptions } from "../../../src/index.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange, Store, WatchOptions } from "../../../src/store/store.ts";
+
+export type Options = Pick<TaskOptions, "queue" | "when" | "limit" | "expiresIn" | "totalTimeout">;
 
 export const HOUR = 3_600_000;
 export const numbers = (length: number): number[] => Array.from({ length }, (_, number) => number);
@@ -10,8 +12,10 @@ export function createStarts() {
   const seen: string[] = [];
   return {
     seen,
-    define: (name: string, options: TaskOptions = {}) =>
-      defineTask({ name, ...options, run: (input: number) => void seen.push(`${name} ${input}`) }),
+    define(name: string, options: Options = {}): BaseTask<number, unknown> {
+      const run = (input: number) => void seen.push(`${name} ${input}`);
+      return defineTask({ name, ...options, run }) as never;
+    },
   };
 }
 

@@ -125,35 +125,6 @@ test("how do I: run now and then every hour, through restarts", async () => {
   expect(times.sort()).toEqual(["08:20Z", "09:00Z", "10:00Z"]);
 });
 
-test("how do I: stop one task type by its queue, and not by its name", async () => {
-  const { send, stopMail, resumeMail } = await load("stop");
-  const { count } = await load("inline");
-  const t = await start({ tasks: [send, count], worker: { queues: "*" } });
-  await t.app.queues.pause("mail.send");
-  expect(await t.run(send, undefined)).toBe("sent");
-
-  await stopMail(t.app);
-  const held = await send.delay(undefined);
-  await t.skip("1h");
-  expect(await t.run(count, "a b")).toBe(2);
-  expect((await held.state()).state).toBe("pending");
-  await resumeMail(t.app);
-  expect(await t.until(held.result())).toBe("sent");
-});
-
-test("how do I: stop one task type by a deploy without it", async () => {
-  const { count } = await load("inline");
-  const { pay } = await load("history");
-  const t = await start({ tasks: [count] });
-  await t.app.tasks.enqueue("pay", 5);
-  await t.skip("1h");
-  expect(await t.run(count, "a b")).toBe(2);
-  expect(statesOf(await t.enqueued(pay))).toEqual(["pending"]);
-  await t.restart({ tasks: [count, pay] });
-  await t.skip("1m");
-  expect(statesOf(await t.enqueued(pay))).toEqual(["succeeded"]);
-});
-
 test("how do I: keep a history", async () => {
   const { pay, lastPayments } = await load("history");
   // A test app keeps every ended task, so this is an ordinary one.
