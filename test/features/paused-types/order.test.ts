@@ -166,7 +166,7 @@ test("a paused task in a strict queue preempts no idle task", async () => {
     preempt: true,
     run: (_: undefined, ctx) => {
       starts += 1;
-      return world.clock.sleep(10_000, ctx.signal);
+      return starts === 1 && world.clock.sleep(10_000, ctx.signal);
     },
   });
   const app = await world.app([held, idle]);

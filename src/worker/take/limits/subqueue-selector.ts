@@ -137,7 +137,7 @@ export class SubqueueSelector {
     return "continue";
   }
 
-  /** Blocks the subqueue, or drops its first task, if a pause demands it. Returns whether it did. */
+  /** Blocks the subqueue or drops its head, if a pause demands that. Returns whether it did. */
   #setAsideForPause(subqueue: CachedSubqueue, head: ReadyEntry, position: string): boolean {
     const { settings, isStrict } = this.#deps;
     // The type of a keys-only task is unknown. In a strict queue, the picker stops at a paused one.
