@@ -24,7 +24,7 @@ function countsOf(view: QueueView): string {
   const count = (tasks: number, isExact: boolean, state: string) =>
     tasks > 0 ? [`${tasks}${isExact ? "" : "+"} ${state}`] : [];
   return [
-    ...count(view.waiting, true, view.paused ? "waiting (paused)" : "waiting"),
+    ...count(view.waiting, true, view.paused || view.onlyPaused ? "waiting (paused)" : "waiting"),
     ...count(view.scheduled, view.scheduledExact, "scheduled"),
     ...count(view.running, view.runningExact, "running in other workers"),
     ...count(view.failed, view.failedExact, "failed"),

@@ -37,7 +37,13 @@ import { checkUnreadSignals } from "./signals.ts";
 import { checkSqlCalls } from "./sql-calls.ts";
 import { checkTasks } from "./tasks.ts";
 import { withWorkerAdvice } from "./worker-advice.ts";
-import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } from "./workers.ts";
+import {
+  checkBlockedWorkers,
+  checkLostWorkers,
+  forgottenPause,
+  forgottenTypePauses,
+  workerFinding,
+} from "./workers.ts";
 
 /** Options of {@link checkWork}. */
 export interface DiagnoseOptions {
@@ -146,6 +152,7 @@ export async function checkWork(
     ...clusters,
     ...firstFindings(errorsFirst(others), "group"),
     ...firstFindings(pauses, "queue"),
+    ...firstFindings(forgottenTypePauses(work, ofTasks, context.now), "task type"),
     ...firstFindings(schedules, "schedule"),
     ...firstFindings(await checkOutdatedWorkers(context, workers), "release"),
   ];

@@ -1,7 +1,7 @@
 /**
  * The checks of the diagnosis (`etask doctor` and alerts) that concern workers: none is running,
- * handlers hang, an event loop is blocked, or a worker has died. One more check finds a queue that
- * has been paused for very long.
+ * handlers hang, an event loop is blocked, or a worker has died. One more check finds a queue or a
+ * task type that has been paused for very long.
  */
 
 import { counted } from "../base/text/counted.ts";
@@ -9,7 +9,7 @@ import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import type { QueueLoad } from "../broker/queues/queue-view.ts";
 import { listLostWorkers } from "../broker/queues/worker-view.ts";
-import { type ReadOnlyCommand, template } from "../broker/why/changes.ts";
+import { CHANGES, type ReadOnlyCommand, template } from "../broker/why/changes.ts";
 import { OPERATING_STEPS } from "../broker/why/operating-steps.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { resumeRemedy } from "../broker/why/why-waiting.ts";
@@ -113,4 +113,25 @@ export function forgottenPause({ queue, paused, waiting }: QueueLoad, now: numbe
   const subject = { kind: "queue", name: queue } as const;
   const finding = warning("pause-forgotten", { headline, subject }, advice);
   return [{ ...finding, key: `paused ${queue}`, since: paused.at, queue }];
+}
+
+/** Likewise for task types. `ofTasks` are the findings about waiting tasks. */
+export function forgottenTypePauses(
+  { pausedTypes }: HeldWork,
+  ofTasks: readonly Finding[],
+  now: number,
+): Finding[] {
+  const reported = ofTasks.filter(({ code }) => code === "type-paused");
+  return [...pausedTypes.pauses].flatMap(([name, { at }]) => {
+    const isReported = reported.some(({ reason }) => reason?.subject?.name === name);
+    if (isReported || now - at < LONG_PAUSE_MS) return [];
+    const headline = `task type ${name} has been paused for ${ageText(now - at)}`;
+    const advice = advise(undefined, CHANGES.resumeType(name));
+    const finding = warning(
+      "pause-forgotten",
+      { headline, subject: { kind: "type", name } },
+      advice,
+    );
+    return { ...finding, key: `paused type ${name}`, since: new Date(at) };
+  });
 }

@@ -79,7 +79,8 @@ export const ALERTS: readonly Alert[] = [
     name: "EtaskQueueWithoutWorker",
     when:
       `${maxByQueue("etask_queue_waiting")} > 0 and ${maxByQueue("etask_queue_workers")} == 0 ` +
-      `unless ${maxByQueue("etask_queue_paused_seconds")} > 0`,
+      `unless ${maxByQueue("etask_queue_paused_seconds")} > 0 ` +
+      `unless ${maxByQueue("etask_queue_only_paused")} > 0`,
     lasting: "2m",
     severity: "critical",
     summary: "Tasks are waiting in queue {{ $labels.queue }}, but no worker serves it.",
@@ -140,6 +141,14 @@ export const ALERTS: readonly Alert[] = [
     severity: "warning",
     summary: "Queue {{ $labels.queue }} has been paused for more than a day.",
     remedy: "Check who paused it and why, then resume it: etask queues resume {{ $labels.queue }}",
+  },
+  {
+    name: "EtaskTypePausedLong",
+    when: "max by (task) (etask_type_paused_seconds) > 86400",
+    lasting: "0m",
+    severity: "warning",
+    summary: "Task type {{ $labels.task }} has been paused for more than a day.",
+    remedy: "Check who paused it and why, then resume it: etask types resume {{ $labels.task }}",
   },
 ];
 

@@ -120,6 +120,16 @@ export const METRICS = {
     labels: ["queue"],
     help: "How long the queue has been paused; 0 if it is not paused.",
   },
+  etask_queue_only_paused: {
+    type: "gauge",
+    labels: ["queue"],
+    help: "1 if all of the queue's waiting tasks wait for a paused task type, else 0.",
+  },
+  etask_type_paused_seconds: {
+    type: "gauge",
+    labels: ["task"],
+    help: "How long the task type has been paused. Only paused types have a series.",
+  },
   etask_queue_failed_kept: {
     type: "gauge",
     labels: ["queue"],

@@ -13,7 +13,8 @@ import { SparingReader } from "../base/async/sparing-reader.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { leadsHere } from "../beat/beat-view.ts";
-import { listQueues, type QueueLoad } from "../broker/queues/queue-view.ts";
+import type { QueueLoad } from "../broker/queues/queue-view.ts";
+import { viewWork, type WorkView } from "../broker/queues/work-view.ts";
 import { listWorkers } from "../broker/queues/worker-view.ts";
 import { periodicDiagnosis } from "../diagnosis/periodic.ts";
 import type { LimitView, WorkerView } from "../index.ts";
@@ -85,7 +86,7 @@ export class StoreGauges {
     const store = this.#view;
     store.beginRound();
     if (!leads) return [leading];
-    const views = await listQueues(store, this.#clock.now());
+    const { queues: views, pausedTypes } = await viewWork(store, this.#clock.now());
     const live = await listWorkers(this.#app.checkedStore);
     const now = this.#clock.now();
     const failed = await mapConcurrent(views, ({ queue }) => countIn(store, failedRange(queue)));
@@ -109,6 +110,8 @@ export class StoreGauges {
       perQueue("etask_queue_workers", (view) => view.workers),
       perQueue("etask_queue_slots", ({ slots }) => slots),
       perQueue("etask_queue_paused_seconds", ({ paused }) => secondsSince(paused?.at, now)),
+      perQueue("etask_queue_only_paused", ({ onlyPaused }) => (onlyPaused ? 1 : 0)),
+      typePauses(pausedTypes, now),
       perQueue("etask_queue_failed_kept", (_view, index) => failed[index] ?? 0),
       heldBack(live),
       perLimit("etask_limit_waiting", ({ waiting }) => waiting),
@@ -125,6 +128,14 @@ export class StoreGauges {
         : []),
     ];
   }
+}
+
+function typePauses({ pauses }: WorkView["pausedTypes"], now: number): Measured {
+  const series = [...pauses].map(([name, { at }]) => ({
+    labels: [name],
+    value: secondsSince(new Date(at), now),
+  }));
+  return { name: "etask_type_paused_seconds", series };
 }
 
 /**

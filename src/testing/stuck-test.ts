@@ -20,6 +20,7 @@ const REMEDIES: Partial<Record<WhyCode, string>> = {
   "unknown-kind": "List it in testApp({ tasks }).",
   "no-worker": "Remove the option worker of testApp, or its queues.",
   paused: "Resume it with t.app.queues.resume(name).",
+  "type-paused": "Resume it with t.app.types.resume(name).",
   "limit-paused": "Resume it with t.app.limits.resume(name).",
   "over-budget": "Raise it with t.app.limits.set(name, { starts }).",
 };

@@ -7,6 +7,7 @@
  * age. A short queue is read whole. Of a long one, the entries are counted, and the ages come from
  * the first tasks of each level. The periodic diagnosis (`usesSmallSamples`) gets only the counts.
  */
+
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, prefixEnd, prefixRange } from "../../store/range.ts";
@@ -17,6 +18,7 @@ import { idlePrefix, parseReadyKey, readyRange, shardsOf } from "../../task/keys
 import { dateOf } from "../../task/read/view.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";
 import { type LimitedSubqueue, sampleSubqueues } from "../limits/subqueue-limits.ts";
+import type { PausedTasks, PausedTasksOf } from "./paused-tasks.ts";
 import {
   decodeWaiting,
   keysFirst,
@@ -40,6 +42,7 @@ export interface QueueDepth {
   readonly oldestAt: Date | undefined;
   readonly waitingSince: Date | undefined;
   readonly oldestExact: boolean;
+  readonly onlyPaused?: true | undefined;
 }
 
 /** The depth of a queue without waiting tasks. */
@@ -60,7 +63,11 @@ function withoutAges(waiting: number): QueueDepth {
  * that ends within a page is short. If a page ends in the middle of a queue, that queue is long:
  * the scan skips it, and it is sampled afterwards. Keys of other programs are ignored.
  */
-export async function readDepths(store: Store, now: number): Promise<Map<string, QueueDepth>> {
+export async function readDepths(
+  store: Store,
+  now: number,
+  pausedIn: PausedTasksOf,
+): Promise<Map<string, QueueDepth>> {
   const reader = new PageReader(store);
   const mayStart = mayStartAt(store, now);
   const depths = new Map<string, QueueDepth>();
@@ -73,12 +80,12 @@ export async function readDepths(store: Store, now: number): Promise<Map<string,
     const longQueue = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
     const longRange = longQueue === undefined ? undefined : readyRange(longQueue);
     const ofShortQueues = entries.filter(({ key }) => !longRange || key < longRange.start);
-    await addShortQueues(store, ofShortQueues, mayStart, depths);
+    await addShortQueues(store, ofShortQueues, mayStart, pausedIn, depths);
     if (longQueue !== undefined) longQueues.push(longQueue);
     start = longRange?.end ?? (last && afterKey(last.key));
   }
   await mapConcurrent(longQueues, async (queue) =>
-    depths.set(queue, await readDepth(store, queue, mayStart)),
+    depths.set(queue, await readDepth(store, queue, mayStart, pausedIn)),
   );
   return depths;
 }
@@ -88,6 +95,7 @@ async function addShortQueues(
   store: Store,
   keys: readonly Entry[],
   mayStart: MayStart,
+  pausedIn: PausedTasksOf,
   depths: Map<string, QueueDepth>,
 ): Promise<void> {
   if (usesSmallSamples(store)) {
@@ -103,7 +111,7 @@ async function addShortQueues(
     const counts = { waiting: tasks.length, waitingIdle: countIdle(tasks) };
     depths.set(queue, {
       ...counts,
-      ...(await readAges(store, tasks, mayStart)),
+      ...(await readAges(store, tasks, mayStart, await pausedIn(queue))),
       oldestExact: true,
     });
   }
@@ -114,11 +122,14 @@ export async function readDepth(
   store: Store,
   queue: string,
   mayStart: MayStart,
+  pausedIn: PausedTasksOf,
 ): Promise<QueueDepth> {
   const waiting = await countIn(store, readyRange(queue));
   if (waiting === 0) return NO_DEPTH;
   if (usesSmallSamples(store)) return withoutAges(waiting);
-  const sample = (mayOmitValues: boolean) => sampleDepth(store, queue, mayStart, mayOmitValues);
+  const paused = await pausedIn(queue);
+  const sample = (mayOmitValues: boolean) =>
+    sampleDepth(store, queue, mayStart, paused, mayOmitValues && !paused);
   return { waiting, ...(await keysFirst(sample)) };
 }
 
@@ -130,6 +141,7 @@ async function sampleDepth(
   store: Store,
   queue: string,
   mayStart: MayStart,
+  paused: PausedTasks | undefined,
   mayOmitValues: boolean,
 ) {
   const { subqueues, complete, keysOnly } = await sampleSubqueues(store, queue, mayOmitValues);
@@ -147,10 +159,13 @@ async function sampleDepth(
   const idleCounts = await mapConcurrent(withIdle, ({ prefix }) =>
     countIn(store, prefixRange(idlePrefix(prefix))),
   );
+  const withPaused = ranges.filter((_, at) => oldest[at]?.some((task) => paused?.holdOf(task)));
+  const others = await paused?.findOthers(withPaused.map(({ prefix }) => prefix));
+  const sample = [...oldest.flat(), ...inShortSubqueues, ...(others?.tasks ?? [])];
   return {
     waitingIdle: idleCounts.reduce((sum, count) => sum + count, countIdle(inShortSubqueues)),
-    ...(await readAges(store, [...oldest.flat(), ...inShortSubqueues], mayStart)),
-    oldestExact: complete,
+    ...(await readAges(store, sample, mayStart, paused)),
+    oldestExact: complete && (others?.isComplete ?? true),
   };
 }
 
@@ -158,10 +173,20 @@ function countIdle(tasks: readonly WaitingEntry[]): number {
   return tasks.filter(({ idle }) => idle).length;
 }
 
-async function readAges(store: Store, tasks: readonly WaitingEntry[], mayStart: MayStart) {
+async function readAges(
+  store: Store,
+  tasks: readonly WaitingEntry[],
+  mayStart: MayStart,
+  paused: PausedTasks | undefined,
+) {
   const [oldest] = await readEarliest(store, tasks, "enqueuedAt");
-  const startable = await oldestStartable(store, tasks, mayStart);
-  return { oldestAt: dateOf(oldest?.enqueuedAt), waitingSince: dateOf(startable?.readyAt) };
+  const unpaused = tasks.filter((task) => !paused?.holdOf(task));
+  const startable = await oldestStartable(store, unpaused, mayStart);
+  return {
+    oldestAt: dateOf(oldest?.enqueuedAt),
+    waitingSince: dateOf(startable?.readyAt),
+    ...(oldest && unpaused.length === 0 && { onlyPaused: true as const }),
+  };
 }
 
 /**

@@ -5,6 +5,7 @@
  *
  * Waiting tasks without limits could all start. Tasks with limits, which are in subqueues, count
  * only as far as there are free permits. Idle tasks, which run only on spare capacity, never count.
+ * Nor do tasks that wait for a paused type. Only reading a queue tells them from the others.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -14,18 +15,24 @@ import { countIn, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { dueRange } from "../../task/keys/keyspace.ts";
 import { allSubqueuesRange } from "../../task/keys/limit-keys.ts";
-import { idlePrefix, parseReadyKey, shardsOf } from "../../task/keys/ready-keys.ts";
+import { idlePrefix, parseReadyKey, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
+import { readPausedTypes } from "../../task/read/paused-types.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { decodeDue } from "../../task/records/decode.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { readPermitCache } from "../limits/permits-of.ts";
 import { sampleSubqueues } from "../limits/subqueue-limits.ts";
 import type { SampledSubqueue } from "../limits/subqueue-sample.ts";
+import type { PausedTasks } from "./paused-tasks.ts";
 import type { QueueLoad } from "./queue-view.ts";
+import { decodeWaiting } from "./waiting-entry.ts";
 
 /** Maximum number of scheduled tasks to read, across all queues. */
 const SOON_READS_MAX = 50_000;
+/** Most waiting tasks that are read of a queue with paused tasks. */
+const WAITING_READS_MAX = 500_000;
 /** Counting stops here, because no fleet of workers has this many slots. */
 const STARTABLE_MAX = 10_000;
 
@@ -44,8 +51,10 @@ export async function startableNow(
   store: Store,
   view: Pick<QueueLoad, "queue" | "waiting" | "waitingIdle">,
   now: number,
+  paused: PausedTasks | undefined,
 ): Promise<Startable> {
   const { queue, waiting, waitingIdle } = view;
+  if (paused) return startableBesidePaused(store, queue, now, paused);
   if ((await countIn(store, allSubqueuesRange(queue))) === 0) {
     return { count: waiting - waitingIdle, exact: true };
   }
@@ -58,14 +67,40 @@ export async function startableNow(
   return { count: Math.max(1, withoutLimits + count), exact };
 }
 
-/** How many scheduled tasks of a queue come due by `until`. */
+async function startableBesidePaused(
+  store: Store,
+  queue: string,
+  now: number,
+  paused: PausedTasks,
+): Promise<Startable> {
+  const limited: { limits: readonly LimitRecord[]; count: number }[] = [];
+  let [withoutLimits, scanned, isComplete] = [0, 0, true];
+  for await (const { entries, more } of pagesOf(new PageReader(store), readyRange(queue))) {
+    for (const task of decodeWaiting(entries)) {
+      if (task.idle || paused.holdOf(task)) continue;
+      if (task.limits.length > 0) limited.push({ limits: task.limits, count: 1 });
+      else withoutLimits += 1;
+    }
+    scanned += entries.length;
+    isComplete = !more;
+    if (withoutLimits >= STARTABLE_MAX || scanned >= WAITING_READS_MAX) break;
+  }
+  const { count, exact } = await countPermitted(store, limited, now);
+  // One worker stays for tasks that a limit blocks, or that may be among the unread ones.
+  const least = limited.length > 0 || !isComplete ? 1 : 0;
+  return { count: Math.max(least, withoutLimits + count), exact: exact && isComplete };
+}
+
+/** How many scheduled tasks of a queue come due by `until`, without those of paused types. */
 export async function startableSoon(
   store: Store,
   queue: string,
   until: number,
 ): Promise<Startable> {
+  const { pauses } = await readPausedTypes(store);
   const queueOf = async (entry: Entry, store: Store): Promise<string | undefined> => {
     const due = readOr(entry, decodeDue);
+    if (due && pauses.has(due.name)) return undefined;
     const named = due?.spec?.queue ?? due?.queue;
     if (!due || named !== undefined) return named;
     const task = await readTask(store, due.id);
@@ -87,17 +122,27 @@ async function startableWithLimits(store: Store, queue: string, now: number): Pr
     const { limits } = subqueue;
     return limits ? [{ limits, count: await lengthOf(store, subqueue) }] : [];
   });
-  const allLimits = waiting.flat().flatMap(({ limits }) => limits);
+  const { count, exact } = await countPermitted(store, waiting.flat(), now);
+  return { count, exact: exact && complete };
+}
+
+/** Counts how many tasks could get their permits now, given how many wait for which limits. */
+async function countPermitted(
+  store: Store,
+  waiting: readonly { readonly limits: readonly LimitRecord[]; readonly count: number }[],
+  now: number,
+): Promise<Startable> {
+  const allLimits = waiting.flatMap(({ limits }) => limits);
   // The permits are reserved only in this in-memory copy, to simulate the starts.
   const cache = await readPermitCache(store, allLimits);
   let startable = 0;
-  for (const { limits, count } of waiting.flat()) {
+  for (const { limits, count } of waiting) {
     for (let task = 0; task < count && cache.reserve(limits, now); task += 1) {
       if (startable === STARTABLE_MAX) return { count: startable, exact: false };
       startable += 1;
     }
   }
-  return { count: startable, exact: complete };
+  return { count: startable, exact: true };
 }
 
 /** The number of a subqueue's tasks that are not idle. */

@@ -5,6 +5,7 @@
 
 import type { Store } from "../../store/store.ts";
 import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
+import type { PausedTypes } from "../../task/read/paused-types.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
 import { type QueueLoad, viewQueues } from "./queue-view.ts";
 import { viewWorkers, type WorkerView } from "./worker-view.ts";
@@ -17,6 +18,7 @@ export interface WorkView {
   /** Read after the running tasks: a worker that is missing here is gone. */
   readonly workers: readonly LiveWorker[];
   readonly queues: readonly QueueLoad[];
+  readonly pausedTypes: PausedTypes;
 }
 
 /** Reads the live workers and the tasks that they run. */
@@ -31,5 +33,5 @@ export async function viewWorkersWork(
 export async function viewWork(store: Store, now: number): Promise<WorkView> {
   const running = await listRunning(store);
   const workers = await readWorkers(store);
-  return { running, workers, queues: await viewQueues(store, now, workers, running) };
+  return { running, workers, ...(await viewQueues(store, now, workers, running)) };
 }

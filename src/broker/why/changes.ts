@@ -79,6 +79,7 @@ export const CHANGES = {
       `etask tasks tree ${task}`,
     ),
   resumeQueue: (queue: string): CheckedRemedy => command(`etask queues resume ${queue}`),
+  resumeType: (name: string): CheckedRemedy => operation({ action: "resumeType", name }),
   resumeLimit: (limit: LimitTarget): CheckedRemedy =>
     command(`etask limits resume ${limitWords(limit)}`),
   raiseDeadlockedLimit: (limit: LimitTarget, kind: string, number: string): CheckedRemedy =>

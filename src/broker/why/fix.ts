@@ -30,6 +30,7 @@ export type Fix =
       readonly dangerous?: true;
     }
   | { readonly action: "drainAgent" | "resumeAgent"; readonly agent: string }
+  | { readonly action: "resumeType"; readonly name: string }
   | { readonly action: "resumeSchedule"; readonly schedule: string };
 
 /** What the command of a finding does. */
@@ -49,6 +50,8 @@ export function fixCommand(fix: Fix): string {
       return `etask agents drain ${shellWord(fix.agent)}`;
     case "resumeAgent":
       return `etask agents resume ${shellWord(fix.agent)}`;
+    case "resumeType":
+      return `etask types resume ${shellWord(fix.name)}`;
     case "resumeSchedule":
       return `etask schedules resume ${shellWord(fix.schedule)}`;
   }

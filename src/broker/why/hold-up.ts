@@ -8,6 +8,7 @@
  * or waits for a planned reboot is no hold-up. Each task and limit is visited once, so the search
  * ends on a cycle; `DeadlockSearch` reports those.
  */
+
 import { ageText } from "../../base/time/duration.ts";
 import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
@@ -24,6 +25,7 @@ import { limitsToPass } from "../../task/records/index-entries.ts";
 import { hasHolders, type LimitRecord } from "../../task/records/limit-record.ts";
 import { listNodes, type NodeView } from "../nodes/list.ts";
 import { isRebooting } from "../nodes/reboots.ts";
+import { type PausedTasksOf, pausedTasksIn } from "../queues/paused-tasks.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import type { WorkView } from "../queues/work-view.ts";
 import { holdersOf } from "./limit-holders.ts";
@@ -42,7 +44,7 @@ const DEPTH_MAX = 8;
 /** A task counts as failing persistently after this many failures; fewer are routine. */
 const FAILURES_MIN = 3;
 
-const PAUSES: readonly WhyCode[] = ["paused", "limit-paused"];
+const PAUSES: readonly WhyCode[] = ["paused", "type-paused", "limit-paused"];
 const NO_NODE: readonly WhyCode[] = [
   "agent-away",
   "agent-drained",
@@ -71,15 +73,17 @@ export class HoldUpSearch {
   readonly #redact: RedactTask;
   /** The results by task or limit. An entry is `undefined` during its visit, which ends cycles. */
   readonly #visited = new Map<string, HoldUp | undefined>();
+  readonly #pausedIn: PausedTasksOf;
   #readsLeft: number;
   #work: Work | undefined;
   #nodes: readonly NodeView[] | undefined;
 
-  constructor(store: Store, now: number, redact: RedactTask, work?: Work) {
+  constructor(store: Store, now: number, redact: RedactTask, work?: WorkView) {
     this.#store = store;
     this.#now = now;
     this.#redact = redact;
     this.#work = work;
+    this.#pausedIn = pausedTasksIn(store, work?.pausedTypes);
     this.#readsLeft = sampleSize(store, READS_MAX);
   }
 
@@ -106,9 +110,12 @@ export class HoldUpSearch {
   async obstaclesTo(task: StoredTask): Promise<readonly WhyReason[]> {
     const store = this.#store;
     this.#work ??= { running: await listRunning(store), workers: await readWorkers(store) };
-    const { record: settings } = await readQueueSettings(store, viewOf(task).queue);
+    const { queue } = viewOf(task);
+    const { record: settings } = await readQueueSettings(store, queue);
+    const pausedTasks = await this.#pausedIn(queue);
     const { workers, running } = this.#work;
-    return obstaclesTo(store, this.#now, task, { settings, workers, running: running.tasks });
+    const snapshot = { settings, pausedTasks, workers, running: running.tasks };
+    return obstaclesTo(store, this.#now, task, snapshot);
   }
 
   async #once(key: string, find: () => Promise<HoldUp | undefined>): Promise<HoldUp | undefined> {

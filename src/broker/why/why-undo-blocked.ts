@@ -24,6 +24,7 @@ const OBSTACLES: readonly WhyCode[] = [
   "replay-failed",
   "no-worker",
   "paused",
+  "type-paused",
   "limit-paused",
   "key-missing",
   "retry-later",

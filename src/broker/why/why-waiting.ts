@@ -1,8 +1,8 @@
 /**
  * Explains for `why` a pending task: one that is ready, but that no worker has taken. `obstaclesTo`
- * collects all that applies: a paused queue, a full store, no suitable worker, the task's limits,
- * no idle host, no free slot, strict order, or workers that hold the task back. If nothing applies,
- * the task is only waiting for its turn, and the answer counts the tasks ahead of it.
+ * collects all that applies: a paused queue or type, a full store, no suitable worker, the task's
+ * limits, no idle host, no free slot, strict order, or workers that hold the task back. If nothing
+ * applies, the task is only waiting for its turn, and the answer counts the tasks ahead of it.
  */
 
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
@@ -29,6 +29,7 @@ import { positionOf } from "../../task/records/position.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
 import { sampleSubqueues } from "../limits/subqueue-limits.ts";
+import { type PausedTasks, pausedTasksIn } from "../queues/paused-tasks.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { CHANGES, type CheckedRemedy, type ReadOnlyCommand, template } from "./changes.ts";
 import { holdersOf } from "./limit-holders.ts";
@@ -39,6 +40,7 @@ import { withStateOfHolders } from "./stalled-holders.ts";
 import { TASK_STEPS } from "./task-steps.ts";
 import { whyLimited } from "./why-limited.ts";
 import { whyNoSpace } from "./why-no-space.ts";
+import { whyTypePaused } from "./why-type-paused.ts";
 import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
 /**
@@ -50,6 +52,7 @@ const SUBQUEUES_MAX = 128;
 /** The snapshot from which all tasks of one queue are explained. */
 export interface QueueSnapshot {
   readonly settings: QueueRecord;
+  readonly pausedTasks: PausedTasks | undefined;
   readonly workers: readonly LiveWorker[];
   readonly running: readonly RunningTask[];
   /** Whether to check that the workers of the tasks in the way still renew their leases. */
@@ -70,9 +73,17 @@ export async function whyWaiting(
   const { spec, state } = task;
   const { queue } = positionOf(spec, state);
   const { record: settings } = await readQueueSettings(store, queue);
-  const ahead = await countAhead(store, now, waitingKey(spec, state), queue);
+  const pausedTasks = await pausedTasksIn(store)(queue);
+  const before = await countAhead(store, now, waitingKey(spec, state), queue);
+  const ahead = { ...before, mayBePaused: pausedTasks && settings.order !== "strict" };
   const { tasks: running } = await listRunning(store);
-  const snapshot = { settings, workers: await readWorkers(store), running, readsLeases: true };
+  const snapshot = {
+    settings,
+    pausedTasks,
+    workers: await readWorkers(store),
+    running,
+    readsLeases: true,
+  };
   const reasons = await obstaclesTo(store, now, task, snapshot, ahead);
   if (reasons.length > 0) return reasons;
   // It may be behind a task that has not begun.
@@ -81,9 +92,10 @@ export async function whyWaiting(
   return [{ ...NEXT, text: `${NEXT.text}${aheadText(ahead)}` }];
 }
 
-function aheadText({ count, complete }: Ahead): string {
+function aheadText({ count, complete, mayBePaused }: Ahead): string {
   if (count === 0) return "";
-  return `; it is behind ${complete ? "" : "at least "}${counted(count, "task")}`;
+  const skipped = mayBePaused ? ", but passes those of paused types" : "";
+  return `; it is behind ${complete ? "" : "at least "}${counted(count, "task")}${skipped}`;
 }
 
 /**
@@ -98,8 +110,9 @@ export async function obstaclesTo(
   ahead: Ahead = NONE_AHEAD,
 ): Promise<readonly WhyReason[]> {
   const { spec, state } = task;
-  const { settings, workers, running, readsLeases } = snapshot;
-  const { queue, idle: needsIdleHost = false } = positionOf(spec, state);
+  const { settings, pausedTasks, workers, running, readsLeases } = snapshot;
+  const position = positionOf(spec, state);
+  const { queue, idle: needsIdleHost = false } = position;
   const allLimits = limitsToPass(spec, state);
   // The internal limit that runs tasks with one `unique` key in sequence gets its own explanation.
   const uniqueLimit = successorLimitOf({ name: spec.name, limits: allLimits });
@@ -110,12 +123,16 @@ export async function obstaclesTo(
   const { able, missing: noWorker } = workersFor(workers, { spec, state });
   // A worker's `room` says whether its host has spare capacity.
   const eligible = able.filter(({ room }) => !needsIdleHost || room?.idle);
-  const paused = settings.paused && pausedReason(queue, settings.paused, now);
+  const hold = pausedTasks?.holdOf({ ...position, name: spec.name, limits: allLimits });
+  const pauses = [
+    settings.paused && pausedReason(queue, settings.paused, now),
+    hold && whyTypePaused(hold, now),
+  ];
   // Workflows that wait for space keep their slots and permits, so more of those would not help.
   const [noSpace] = await whyNoSpace(store, task);
-  if (noSpace) return [paused, noSpace, noWorker].filter((reason) => typeof reason === "object");
+  if (noSpace) return [...pauses, noSpace, noWorker].filter((reason) => typeof reason === "object");
   return [
-    paused,
+    ...pauses,
     noWorker,
     ...ofUniqueKey,
     ...ofLimits,
@@ -229,6 +246,8 @@ interface Ahead {
   readonly count: number;
   /** False if there are more, in subqueues that were not read. */
   readonly complete: boolean;
+  /** Some of them may be of a paused type, and so not in its way. */
+  readonly mayBePaused?: boolean | undefined;
   /** Number of tasks before it in its own subqueue. */
   readonly inSubqueue: number;
   /** The id of the first of these tasks. */

@@ -20,6 +20,7 @@ import { labelPart } from "../../task/read/label.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { type LocateDeps, locateTask, type RequestWait } from "../../task/read/locate-task.ts";
 import { missingWhenDue } from "../../task/read/missing-worker.ts";
+import { readPausedTypes } from "../../task/read/paused-types.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
@@ -49,6 +50,7 @@ import { whyOpenWaits } from "./why-open-waits.ts";
 import { withResolveAdvice, withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
+import { whyTypePaused } from "./why-type-paused.ts";
 import { whyUndo } from "./why-undo.ts";
 import { whyUndoBlocked } from "./why-undo-blocked.ts";
 import { whyUnread } from "./why-unread.ts";
@@ -117,6 +119,7 @@ async function allReasons(store: Store, clock: Clock, task: StoredTask, redact: 
   return [
     ...(await withRetryAdvice(store, now, task, main)),
     ...(await whyOpenWaits(store, now, task, main)),
+    ...(await whyPausedWhenDue(store, now, task)),
     ...noWorker,
     ...(await whyOutcomeUnknown(store, clock, task)),
     ...(await whyUndo(store, task)),
@@ -187,6 +190,13 @@ async function whyNoWorker(store: Store, task: StoredTask): Promise<readonly Why
   if (currentState(task.spec, task.state).state !== "scheduled") return [];
   const missing = missingWhenDue(await readWorkers(store), task);
   return missing ? [missing] : [];
+}
+
+/** The pause of a scheduled task's type, for which it will wait when it is due. */
+async function whyPausedWhenDue(store: Store, now: number, { spec, state }: StoredTask) {
+  if (currentState(spec, state).state !== "scheduled") return [];
+  const pause = (await readPausedTypes(store)).pauses.get(spec.name);
+  return pause ? [whyTypePaused({ name: spec.name, pause }, now)] : [];
 }
 
 /** Names recorded steps in whose place the handler now requests others, as after a rename. */

@@ -10,6 +10,7 @@ import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, requireOneOf } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
+import { pausedTasksIn } from "../../broker/queues/paused-tasks.ts";
 import { viewWork } from "../../broker/queues/work-view.ts";
 import { createJudge } from "../../broker/why/why-queue.ts";
 import type { TaskList, TaskTab } from "../../client/contract.ts";
@@ -201,7 +202,8 @@ async function stepsAwaited(
   { store, now }: ViewDeps,
   tasks: readonly TaskView[],
 ): Promise<ReadonlyMap<string, string>> {
-  const whyPending = createJudge(store, now, await viewWork(store, now));
+  const work = await viewWork(store, now);
+  const whyPending = createJudge(store, now, work, pausedTasksIn(store, work.pausedTypes));
   const awaitedBy = async ({ id, asleep, waitsFor }: TaskView, depth = 0): Promise<string[]> => {
     if (!asleep || waitsFor === undefined || depth === DEPTH_MAX) return [];
     const step = await readOutline(store, `${id}/${waitsFor}`);

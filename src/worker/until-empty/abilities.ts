@@ -19,7 +19,8 @@ export function servesQueue({ options, settings }: TakingParts, queue: string): 
 
 /** Whether the worker would take a task of this type from this queue. */
 export function serves(worker: TakingParts, name: string, queue: string): boolean {
-  return servesQueue(worker, queue) && worker.tasks.find(name) !== undefined;
+  const mayRun = worker.tasks.find(name) !== undefined && !worker.settings.isPaused(name);
+  return mayRun && servesQueue(worker, queue);
 }
 
 /** When the worker could take a task that waits in a queue which it serves. */

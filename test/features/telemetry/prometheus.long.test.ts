@@ -47,6 +47,9 @@ const CASES: Readonly<Record<string, readonly [fires: World, quiet: World]>> = {
       'etask_queue_waiting{queue="q"}': "3x30",
       'etask_queue_workers{queue="q"}': "0x30",
       'etask_queue_paused_seconds{queue="q"}': "60+60x30",
+      'etask_queue_waiting{queue="r"}': "3x30",
+      'etask_queue_workers{queue="r"}': "0x30",
+      'etask_queue_only_paused{queue="r"}': "1x30",
     },
   ],
   EtaskStoreNearlyFull: [
@@ -103,6 +106,10 @@ const CASES: Readonly<Record<string, readonly [fires: World, quiet: World]>> = {
   EtaskPausedLong: [
     { 'etask_queue_paused_seconds{queue="q"}': "86000+60x30" },
     { 'etask_queue_paused_seconds{queue="q"}': "0+60x30" },
+  ],
+  EtaskTypePausedLong: [
+    { 'etask_type_paused_seconds{task="t"}': "86000+60x30" },
+    { 'etask_type_paused_seconds{task="t"}': "0+60x30" },
   ],
 };
 

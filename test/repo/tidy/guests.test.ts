@@ -136,6 +136,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "nodes/list",
     "nodes/reboots",
     "queues/dead-letters",
+    "queues/paused-tasks",
     "queues/queue-counts",
     "queues/queue-settings",
     "queues/queue-view",
