@@ -31,12 +31,14 @@ import { commitOnce } from "../task/changes/earlier-copy.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { PAUSED_TYPES_KEY } from "../task/keys/keyspace.ts";
 import { isQueue } from "../task/keys/names.ts";
+import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import { readWorkers } from "../task/read/live-workers.ts";
 import { type PausedTypes, readPausedTypes } from "../task/read/paused-types.ts";
 import type { PauseRecord } from "../task/records/queue-record.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { whoAndWhy } from "./moves/cancel.ts";
 import { readQueueSettings, settingsPart } from "./queues/queue-settings.ts";
+import { type PauseView, pauseViewOf } from "./queues/queue-view.ts";
 import {
   hasDeadlines,
   requireKnownType,
@@ -70,10 +72,19 @@ export interface TypePause extends TypeChange {
   readonly hasDeadlines: boolean;
 }
 
+/** A task type. */
+export interface TypeView {
+  readonly name: string;
+  /** Live workers that have it. */
+  readonly workers: number;
+  /** Its pause, if it is paused. */
+  readonly paused: PauseView | undefined;
+}
+
 /** Returns the next pause of a type, or `undefined` to end it. */
 type PauseChange = (before: PausedTypes) => PauseRecord | undefined;
 
-/** Pauses and resumes task types. */
+/** Lists, pauses and resumes task types. */
 export class Types {
   readonly #store: Store;
   readonly #clock: Clock;
@@ -84,6 +95,20 @@ export class Types {
     this.#store = store;
     this.#clock = clock;
     this.#registry = registry;
+  }
+
+  /** Lists the types that are paused, or that this app or a live worker has, by name. */
+  async list(options: AtOption = {}): Promise<TypeView[]> {
+    requireKnownKeys("list", options, ["at"]);
+    const store = storeAsOf(this.#store, this.#clock, options.at);
+    const [workers, { pauses }] = await Promise.all([readWorkers(store), readPausedTypes(store)]);
+    const ofWorkers = workers.flatMap(({ kinds }) => kinds);
+    const names = new Set([...pauses.keys(), ...this.#registry.names, ...ofWorkers]);
+    return [...names].sort().map((name) => ({
+      name,
+      workers: workers.filter(({ kinds }) => canRun(kinds, name)).length,
+      paused: pauseViewOf(pauses.get(name)),
+    }));
   }
 
   /**

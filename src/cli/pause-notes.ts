@@ -1,11 +1,10 @@
 /**
  * Warnings about pauses, printed after a command has succeeded but may not do what the user
  * expects. There are two cases: the user has paused a queue whose name is probably a mistake, or
- * has enqueued tasks into a queue that is paused.
+ * has enqueued tasks whose queue or type is paused.
  */
 import type { App } from "../app/app.ts";
 import { byWhom } from "../base/text/by-whom.ts";
-import { firstFew } from "../base/text/first-few.ts";
 import { readQueueSettings } from "../broker/queues/queue-settings.ts";
 import { isQueue } from "../task/keys/names.ts";
 import { HOUR_MS } from "../task/keys/stat-keys.ts";
@@ -29,8 +28,8 @@ export async function noteUselessPause({ cli, app }: Run, queue: string): Promis
   cli.output.note(`To undo this pause, run: etask queues resume ${queue}`, { queue });
 }
 
-/** Warns if new tasks are in a paused queue. Never throws. */
-export async function notePausedQueues(run: Run, ids: readonly string[]): Promise<void> {
+/** Warns if the queue or the type of new tasks is paused. Never throws. */
+export async function notePauses(run: Run, ids: readonly string[]): Promise<void> {
   const { store } = run.app.services;
   try {
     const tasks = await readOutlines(store, ids.slice(0, TASKS_MAX));
@@ -42,6 +41,14 @@ export async function notePausedQueues(run: Run, ids: readonly string[]): Promis
         `Queue ${queue} is paused${byWhom(paused)}. Its tasks do not start until you run: ` +
           resumeCommand(queue, paused.by),
         { queue },
+      );
+    }
+    for (const { name, paused } of await run.app.types.list()) {
+      if (!paused || !tasks.some((task) => task?.spec.name === name)) continue;
+      run.cli.output.note(
+        `Task type ${name} is paused${byWhom(paused)}. Its tasks do not start until you run: ` +
+          `etask types resume ${name}`,
+        { task: name },
       );
     }
   } catch {
@@ -56,7 +63,7 @@ async function uselessPauseText(app: App, name: string, now: number): Promise<st
   // A task type and its queue may have the same name.
   const mayBeItsQueue = queues?.length ? queues.includes(name) : hasTasks;
   if (queues && !mayBeItsQueue) {
-    const advice = await howToStop(app, name, queues);
+    const advice = `To stop them, run: etask types pause ${name}`;
     return `${name} is a task type, and this pause does not stop its tasks in other queues. ${advice}`;
   }
   if (hasTasks || workers > 0) return undefined;
@@ -75,12 +82,4 @@ async function queuesOfType(app: App, name: string, now: number): Promise<string
   const workers = (await readWorkers(store)).filter((worker) => worker.kinds.includes(name));
   if (workers.length === 0 && ![...app.registry.names].includes(name)) return undefined;
   return [...new Set(workers.flatMap(({ queues }) => queues.filter(isQueue)))].sort();
-}
-
-async function howToStop(app: App, name: string, queues: readonly string[]): Promise<string> {
-  const limit = await app.limits.get(name).catch(() => undefined);
-  if (limit) return `To stop them, pause their limit: etask limits pause ${name}`;
-  const which = queues.length > 1 ? ` (among ${firstFew(queues)})` : "";
-  const queue = queues.length === 1 ? queues[0] : "QUEUE";
-  return `To stop them, pause their whole queue${which}: etask queues pause ${queue}`;
 }

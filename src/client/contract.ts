@@ -13,6 +13,7 @@ import type { Right } from "../base/security/rights.ts";
 import type { LimitDetail, LimitView } from "../broker/limits/limit-view.ts";
 import type { NodeDetails } from "../broker/nodes/details.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
+import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { SkippedGroup } from "../broker/retry/skipped.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
 import type { AgentFacts } from "../kinds/rpc/list-agents.ts";
@@ -391,6 +392,8 @@ export interface KindRow extends KindWork {
   readonly name: string;
   readonly queues: readonly string[];
   readonly workers: number;
+  /** Its pause, if it is paused. */
+  readonly paused?: Arrived<PauseView> | undefined;
   /** Its work in the period before; absent if none is recorded. */
   readonly before?: KindWork | undefined;
   /** All of its `failed` tasks had an error with `noAlert`. */
@@ -542,6 +545,11 @@ export type Act =
       readonly reason?: string | undefined;
       readonly revision?: number | undefined;
     }
+  | {
+      readonly action: "pauseType" | "resumeType";
+      readonly name: string;
+      readonly reason?: string | undefined;
+    }
   | { readonly action: "dismiss"; readonly task: string }
   | {
       readonly action: "drainAgent" | "resumeAgent";
@@ -580,6 +588,8 @@ export interface Acted {
   readonly cautioned?: readonly SeenTask[];
   /** For a purge: the number of removed tasks. */
   readonly removed?: number | undefined;
+  /** For `pauseType`: the type's tasks have deadlines, which keep counting. */
+  readonly hasDeadlines?: boolean | undefined;
   /** For a cancel: how many of `done` were only asked to stop; absent if none. */
   readonly requested?: number | undefined;
   /**

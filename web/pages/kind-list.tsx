@@ -26,7 +26,7 @@ interface Column {
 }
 
 const COLUMNS: readonly Column[] = [
-  { sort: "name", title: "Task", cell: ({ name }) => <KindLink name={name} /> },
+  { sort: "name", title: "Task", cell: (kind) => <KindName of={kind} /> },
   countColumn("succeeded", "Succeeded"),
   countColumn("failed", "Failed, incl. steps"),
   countColumn("retried", "Retried"),
@@ -193,6 +193,20 @@ function sorted(rows: readonly KindRow[], { value }: Column, sign: 1 | -1): read
   if (!value) return sign === 1 ? rows : rows.toReversed();
   const rank = (kind: KindRow) => sign * (value(kind) ?? sign * Number.MAX_VALUE);
   return rows.toSorted((a, b) => rank(a) - rank(b));
+}
+
+function KindName({ of: { name, paused } }: { readonly of: KindRow }) {
+  return (
+    <>
+      <KindLink name={name} />
+      {paused && (
+        <>
+          {" "}
+          <span class="state scheduled paused">paused</span>
+        </>
+      )}
+    </>
+  );
 }
 
 function KindLink({ name }: { readonly name: string }) {

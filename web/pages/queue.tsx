@@ -86,7 +86,7 @@ function QueueFacts({
           {running === 0 ? "None of its tasks are running." : `Tasks still running: ${running}.`}
         </p>
       )}
-      {workers === 0 && waiting > 0 && !paused && (
+      {workers === 0 && waiting > 0 && !paused && !of.onlyPaused && (
         <p class="note bad">
           No worker serves this queue.{" "}
           {held.find(({ reason }) => reason.needsOwnWorker)?.reason.hint ?? (

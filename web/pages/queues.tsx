@@ -117,10 +117,15 @@ function LongestWait({ of: queue }: { readonly of: Queue }) {
   );
 }
 
-function QueueState({ of: { paused, workers, waiting, held = [] } }: { readonly of: Queue }) {
+function QueueState({
+  of: { paused, onlyPaused, workers, waiting, held = [] },
+}: {
+  readonly of: Queue;
+}) {
   const [worst] = held;
   if (paused) return <span class="state scheduled paused">paused</span>;
-  if (workers === 0 && waiting > 0) return <span class="state failed">no worker</span>;
+  if (workers === 0 && waiting > 0 && !onlyPaused)
+    return <span class="state failed">no worker</span>;
   if (worst) {
     const { reason, waitFor, idle } = worst;
     const look = reason.code === "unknown-kind" ? "failed" : idle ? "pending" : "scheduled";

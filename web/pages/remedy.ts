@@ -1,10 +1,12 @@
 /** Carries out the remedy of a finding, with the question that its own page would ask. */
+
 import type { Concern } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { ask } from "../answers.ts";
 import { RETRY } from "../parts/bulk.tsx";
 import { actOnMatching } from "../parts/bulk-matching.ts";
 import { confirm } from "../parts/confirm.tsx";
+import { confirmResume } from "../parts/resume.ts";
 import { retryTask } from "../parts/retry-plan.tsx";
 import { confirmDrain } from "./nodes.tsx";
 
@@ -20,6 +22,8 @@ export async function confirmRemedy(remedy: NonNullable<Concern["remedy"]>): Pro
     case "drainAgent":
     case "resumeAgent":
       return confirmDrain(remedy.agent, remedy.action === "resumeAgent");
+    case "resumeType":
+      return confirmResume({ name: remedy.name });
     case "resumeSchedule": {
       const { schedule } = remedy;
       const text = "It creates tasks again.";

@@ -31,14 +31,14 @@ export function ReasonText({
 }
 
 /** The button that {@link Help} shows to this user, if any. */
-export function buttonOf({ code, limit, remedy }: Reason): "raise" | "resume" | undefined {
+export function buttonOf({ code, limit, remedy, fix }: Reason): "raise" | "resume" | undefined {
   if (past.value !== undefined) return undefined;
   // Only a deadlock and a cost above the budget have that remedy.
   const isTooLow = limit?.more && remedy?.startsWith(`etask limits set ${limit.name} `);
   if (isTooLow && may("configure")) return "raise";
   // A workflow has the limit of its step under another code. An older server sends no `paused`.
   const isPaused = limit?.paused || code === "paused" || code === "limit-paused";
-  return isPaused && may("pause") ? "resume" : undefined;
+  return (isPaused || fix?.action === "resumeType") && may("pause") ? "resume" : undefined;
 }
 
 /** What to read before the next step of a reason. */
@@ -70,7 +70,7 @@ export function Help(props: HelpProps) {
 }
 
 function Remedy({ of, queue, staysInPlace = false }: HelpProps) {
-  const { remedy, command, limit } = of;
+  const { remedy, command, limit, fix } = of;
   const button = buttonOf(of);
   const later = secondary.value;
   if (button === "raise" && typeof later === "object") {
@@ -81,7 +81,8 @@ function Remedy({ of, queue, staysInPlace = false }: HelpProps) {
     );
   }
   if (button === "resume") {
-    const paused = limit ? { limit: limit.name, key: limit.key } : { queue };
+    const other = limit ? { limit: limit.name, key: limit.key } : { queue };
+    const paused = fix?.action === "resumeType" ? { name: fix.name } : other;
     const click = staysInPlace ? resume : confirmResume;
     return (
       <button type="button" class="strong" onClick={() => click(paused)}>

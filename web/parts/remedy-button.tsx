@@ -11,11 +11,17 @@ const BUTTONS: Readonly<Record<Remedy["action"], readonly [label: string, right:
   retryMany: ["Retry all", "retry"],
   drainAgent: ["Drain", "pause"],
   resumeAgent: ["Resume", "pause"],
+  resumeType: ["Resume", "pause"],
   resumeSchedule: ["Resume", "schedules"],
 };
 
 /** Only what can be taken back is highlighted. A retry has to wait for a fix, and may do harm. */
-const REVERSIBLE: readonly Remedy["action"][] = ["drainAgent", "resumeAgent", "resumeSchedule"];
+const REVERSIBLE: readonly Remedy["action"][] = [
+  "drainAgent",
+  "resumeAgent",
+  "resumeType",
+  "resumeSchedule",
+];
 
 /** The remedy of a concern, if the user may carry it out. */
 export function allowedRemedy({ remedy }: Concern): Remedy | undefined {

@@ -17,6 +17,7 @@ import {
 } from "../../base/values/options.ts";
 import type { Limits } from "../../broker/limits.ts";
 import type { Queues } from "../../broker/queues.ts";
+import type { Types } from "../../broker/types.ts";
 import type { Schedules } from "../../schedule/schedules.ts";
 import type { ManyProgress } from "../../task/query/act-on-many.ts";
 import type { TaskView } from "../../task/read/view.ts";
@@ -30,6 +31,7 @@ import type { InputFields } from "./field.ts";
 export interface OperatedApp extends TasksDeps {
   readonly tasks: Tasks;
   readonly queues: Queues;
+  readonly types: Types;
   readonly limits: Limits;
   readonly schedules: Schedules;
   readonly workers: Workers;

@@ -18,7 +18,7 @@ import type { Cli } from "../cli.ts";
 import { actOnEach } from "../failure.ts";
 import { addFlags } from "../flags.ts";
 import { type CommandRun, operationOf, print, runWithApp } from "../operation-commands.ts";
-import { notePausedQueues } from "../pause-notes.ts";
+import { notePauses } from "../pause-notes.ts";
 import { addTaskOptions } from "../task-options.ts";
 
 const EXAMPLES = `
@@ -83,7 +83,7 @@ export function addEnqueue(program: Command, cli: Cli): void {
           : [await run.app.tasks.enqueue(name, one, options)];
         for (const task of tasks) printEnqueued(run, task);
         const ids = tasks.filter(({ created }) => created).map(({ id }) => id);
-        await notePausedQueues(run, ids);
+        await notePauses(run, ids);
         if (given.wait) await waitFor(run, tasks, wait);
       });
     });

@@ -8,7 +8,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { byWhom } from "../../base/text/by-whom.ts";
 import { counted } from "../../base/text/counted.ts";
 import { ageText } from "../../base/time/duration.ts";
-import type { QueueView } from "../../index.ts";
+import type { PauseView, QueueView } from "../../index.ts";
 import { requireQueue } from "../../task/keys/names.ts";
 import type { Cli } from "../cli.ts";
 import {
@@ -124,11 +124,13 @@ function countText(count: number, isExact: boolean): string {
   return `${count}${isExact ? "" : "+"}`;
 }
 
-function pausedText(paused: NonNullable<QueueView["paused"]>): string {
+/** Since when something is paused, by whom and why. */
+export function pausedText(paused: PauseView): string {
   return `paused since ${paused.at.toISOString()}${byWhom(paused)}`;
 }
 
-function waitingText({ waiting, waitingIdle }: QueueView): string {
+function waitingText({ waiting, waitingIdle, onlyPaused }: QueueView): string {
+  if (onlyPaused) return `${waiting} (type paused)`;
   return waitingIdle === 0 ? String(waiting) : `${waiting} (${waitingIdle} idle)`;
 }
 

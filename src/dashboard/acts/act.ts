@@ -31,7 +31,13 @@ const ACCEPTED_MAX = 100;
 const ENQUEUE_FIELDS = Object.keys(operationNamed("tasks.enqueue").options ?? {});
 const ULID = /^[0-7][\dA-HJKMNP-TV-Z]{25}$/;
 
-type Receipt = { id?: string; changed?: boolean; enqueued?: string; removed?: number };
+type Receipt = {
+  id?: string;
+  changed?: boolean;
+  enqueued?: string;
+  removed?: number;
+  hasDeadlines?: boolean;
+};
 
 interface ActionRule {
   /** The name of its operation. */
@@ -54,6 +60,8 @@ const ACTIONS: Readonly<Record<Act["action"], ActionRule>> = {
   resume: { runs: "queues.resume", target: "queue", fields: ["revision"] },
   purge: { runs: "queues.purge", target: "queue", fields: ["asOf"] },
   configure: { runs: "queues.set", target: "queue", fields: ["settings", "revision"] },
+  pauseType: { runs: "types.pause", target: "name", fields: ["reason"] },
+  resumeType: { runs: "types.resume", target: "name" },
   setLimit: { runs: "limits.set", target: "limit", fields: ["key", "number", "revision"] },
   pauseLimit: {
     runs: "limits.pause",
@@ -133,12 +141,13 @@ export async function performAct(asker: Requester, act: Act): Promise<Acted> {
   const requestId = "requestId" in act ? act.requestId : undefined;
   const input = inputFor(operation, fields, target);
   try {
-    const { id, changed, enqueued, removed } = await runOperation<Receipt>(
+    const { id, changed, enqueued, removed, hasDeadlines } = await runOperation<Receipt>(
       { ...requester, requestId },
       name,
       input,
     );
     if (act.action === "purge") return responseFor([act.queue], { removed });
+    if (act.action === "pauseType") return responseFor([act.name], { hasDeadlines });
     const wasNeedless = (action === "resumeAgent" || action === "dismiss") && !changed;
     if (wasNeedless) return responseFor([]);
     // A repeated request gets the answer of the first one.

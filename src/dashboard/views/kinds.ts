@@ -3,6 +3,7 @@
  * requested period and, for comparison, of the equally long period before it. Statistics are stored
  * per minute for 3 hours, and per hour for 30 days.
  */
+
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import type { KindList, KindRow, KindWork } from "../../client/contract.ts";
 import type { Store } from "../../store/store.ts";
@@ -25,7 +26,7 @@ import {
 } from "../../task/records/statistics.ts";
 import { rangeIn, resolveRange } from "../time-range.ts";
 import { percentileBounds, quantiles, workOf } from "./stats.ts";
-import { momentOf, type View, type ViewDeps } from "./view.ts";
+import { asSent, momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** `GET api/kinds?since=&until=` */
 export const KINDS: View = {
@@ -37,18 +38,23 @@ export const KINDS: View = {
     const current = await readStatistics(deps, from, to, unitMs);
     const previous = await readStatistics(deps, previousFrom, from, unitMs);
     const workers = await readWorkers(store);
-    const rows = namesOf(deps, [...current, ...previous], workers).map((name): KindRow => {
-      const currentOfType = current.filter((each) => each.name === name);
-      const previousOfType = previous.filter((each) => each.name === name);
-      return {
-        name,
-        queues: [...new Set(currentOfType.map(({ queue }) => queue))].toSorted(),
-        workers: workers.filter(({ kinds: typeNames }) => typeNames.includes(name)).length,
-        ...summaryOf(currentOfType),
-        ...(hasOnlyRoutineFailures(currentOfType) && { routine: true }),
-        before: previousOfType.length > 0 ? summaryOf(previousOfType) : undefined,
-      };
-    });
+    const types = await deps.app.types.list(deps.past);
+    const pauses = new Map(types.flatMap(({ name, paused }) => (paused ? [[name, paused]] : [])));
+    const rows = namesOf(deps, [...current, ...previous], workers, [...pauses.keys()]).map(
+      (name): KindRow => {
+        const currentOfType = current.filter((each) => each.name === name);
+        const previousOfType = previous.filter((each) => each.name === name);
+        return {
+          name,
+          queues: [...new Set(currentOfType.map(({ queue }) => queue))].toSorted(),
+          workers: workers.filter(({ kinds: typeNames }) => typeNames.includes(name)).length,
+          paused: asSent(pauses.get(name)),
+          ...summaryOf(currentOfType),
+          ...(hasOnlyRoutineFailures(currentOfType) && { routine: true }),
+          before: previousOfType.length > 0 ? summaryOf(previousOfType) : undefined,
+        };
+      },
+    );
     const oldest = await oldestRecordAt(store, now);
     const period = {
       since: timeText(from),
@@ -70,10 +76,11 @@ function namesOf(
   { app }: ViewDeps,
   statistics: readonly KindStatistics[],
   workers: readonly LiveWorker[],
+  paused: readonly string[] = [],
 ): string[] {
   const thatRan = statistics.map(({ name }) => name);
   const ofWorkers = workers.flatMap(({ kinds: typeNames }) => typeNames);
-  return [...new Set([...thatRan, ...ofWorkers, ...app.registry.names])].sort();
+  return [...new Set([...thatRan, ...ofWorkers, ...paused, ...app.registry.names])].sort();
 }
 
 /**

@@ -27,6 +27,7 @@ export const WAITING: Cases<
   | "retryStepsNow"
   | "sendSignal"
   | "resumeQueue"
+  | "resumeType"
   | "resumeLimit"
   | "raiseDeadlockedLimit"
   | "raiseBudget"
@@ -79,6 +80,39 @@ export const WAITING: Cases<
       await job.delay("quick");
       await stage.skip("1m");
       await stage.follow(await stage.finding("paused"), change("default"));
+      expect(stage.effects).toEqual(["quick"]);
+    },
+  },
+
+  resumeType: {
+    async "a paused child of a schedule's run, beside another paused type"(stage, change) {
+      const send = defineTask({ name: "send", run: (_: undefined) => stage.effect("send") });
+      const other = defineTask({ name: "other", run: (_: undefined) => stage.effect("other") });
+      const report = defineTask({
+        name: "report",
+        run: (_: undefined, ctx: TaskContext) => ctx.run(send, undefined),
+      });
+      const app = await stage.start([send, other, report]);
+      await app.types.pause("send");
+      await app.types.pause("other");
+      await other.delay(undefined);
+      await app.schedules.create("reports", { task: "report", every: "10m" });
+      await stage.skip("25m");
+      expect(stage.posts.join("\n")).toContain(change("send").command);
+      const { cause, causedBy } = await stage.finding("schedule-skips");
+      expect(cause).toContain("Task type send was paused");
+      const pause = await stage.finding("type-paused", ({ key }) => key === causedBy);
+      await stage.follow(pause, change("send"));
+      expect(stage.effects).toEqual(["send"]);
+    },
+
+    async "a pause that holds tasks"(stage, change) {
+      const job = jobOf(stage);
+      const app = await stage.start([job]);
+      await app.types.pause(job.name);
+      await job.delay("quick");
+      await stage.skip("1m");
+      await stage.follow(await stage.finding("type-paused"), change(job.name));
       expect(stage.effects).toEqual(["quick"]);
     },
   },

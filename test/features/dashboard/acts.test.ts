@@ -27,6 +27,7 @@ const EVERY_ACTION: readonly Act[] = [
   { action: "enqueue", name: "charge" },
   ...(["pause", "resume", "purge"] as const).map((action) => ({ action, queue: "default" })),
   { action: "configure", queue: "default", settings: { concurrency: 1 } },
+  ...(["pauseType", "resumeType"] as const).map((action) => ({ action, name: "charge" })),
   { action: "setLimit", limit: "bank", number: { running: 2 } },
   ...(["drainAgent", "resumeAgent"] as const).map((action) => ({ action, agent: "node-1" })),
   ...(["pauseLimit", "resumeLimit"] as const).map((action) => ({ action, limit: "bank" })),

@@ -63,6 +63,9 @@ test("openapi: the real answer of every operation matches its schema", async () 
   await check("tasks", "why cancel retry remove", { id: "b" });
   await check("queues", "set", { queue: "default", concurrency: 2, retry: { attempts: 2 } });
   await check("queues", "pause get drain resume", { queue: "default" });
+  await check("types", "pause", { name: "flow", reason: "broken" });
+  await check("types", "list");
+  await check("types", "resume", { name: "flow" });
   await check("schedules", "create", { name: "s", task: "flow", cron: "@daily" });
   for (const noun of ["queues", "limits", "schedules"]) await check(noun, "list");
   await check("schedules", "edit", { name: "s", cron: "@hourly" });

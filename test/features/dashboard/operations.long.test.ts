@@ -197,6 +197,10 @@ test("operations: each needs its right, and the user is recorded", async () => {
   await expect(api.call("queues.pause", { queue: "q", by: "else" })).rejects.toThrow("on-call");
   await api.call("queues.pause", { queue: "q" });
   expect((await api.app.queues.get("q")).paused).toMatchObject({ by: "on-call" });
+  await api.call("types.pause", { name: "gate" });
+  expect(await api.app.types.list()).toContainEqual(
+    expect.objectContaining({ name: "gate", paused: expect.objectContaining({ by: "on-call" }) }),
+  );
 });
 
 test("operations: only the right configure stores a limit that comes with a task", async () => {

@@ -145,6 +145,29 @@ const stories = {
     await page.getByRole("button", { name: "Resume" }).click();
     await expect.poll(async () => (await served.app.queues.get("default")).paused).toBeUndefined();
   },
+  "a task type is paused on its page, and resumed from its task": async (browser: Browser) => {
+    const { served } = await busySystem();
+    await using _served = served;
+    await using watched = await openPage(browser, `${served.url}#/kind/disk.format`);
+    const { page } = watched;
+    const note = page.getByText(/: a wrong layout\. Its tasks wait/);
+    await page.getByRole("button", { name: "Pause" }).click();
+    await page.getByLabel("Reason (shown to others)").fill("a wrong layout");
+    await page.getByRole("dialog").getByRole("button", { name: "Pause" }).click();
+    await note.waitFor();
+    await served.app.types.resume("disk.format");
+    await note.waitFor({ state: "detached" });
+
+    await served.app.types.pause("disk.format");
+    await page.goto(`${served.url}#/task/waits`);
+    await page.getByText(/Task type disk.format was paused/).waitFor();
+    await page.getByRole("button", { name: "Resume" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Resume" }).click();
+    await expect
+      .poll(async () => (await served.app.types.list()).some(({ paused }) => paused))
+      .toBe(false);
+    expect(watched.faults).toEqual([]);
+  },
   "a limit tells who takes it up, is changed for one key, and paused for a while": async (
     browser: Browser,
   ) => {

@@ -21,6 +21,8 @@ export const OTHER_OPERATIONS = {
   "reads no task": [
     "queues.pause",
     "queues.resume",
+    "types.list",
+    "types.resume",
     "limits.list",
     "limits.set",
     "limits.pause",
@@ -34,6 +36,7 @@ export const OTHER_OPERATIONS = {
     "schedules.remove",
     "findings.dismiss",
   ],
+  "reads at most 200 tasks, through readBounded": ["types.pause"],
   "concerns the calls of agents, which have at most 1 MiB": [
     "agents.nodes",
     "agents.get",

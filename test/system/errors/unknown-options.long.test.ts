@@ -126,7 +126,10 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["list", BAD],
     ["drain get pause purge resume set", "other", BAD],
   ],
-  Types: [["pause resume", "job", BAD]],
+  Types: [
+    ["pause resume", "job", BAD],
+    ["list", BAD],
+  ],
   Limits: [
     ["list", BAD],
     ["get pause remove resume set", "job", BAD],
