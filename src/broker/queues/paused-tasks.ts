@@ -66,12 +66,16 @@ export type PausedTasksOf = (queue: string) => Promise<PausedTasks | undefined>;
 export function pausedTasksIn(store: Store, known?: PausedTypes): PausedTasksOf {
   const byQueue = new Map<string, Promise<PausedTasks | undefined>>();
   let types = known;
-  return (queue) =>
-    byQueue.getOrInsertComputed(queue, async () => {
-      types ??= await readPausedTypes(store);
-      const isAffected = types.pauses.size > 0 && (await mayHavePaused(store, queue, types));
-      return isAffected ? readPausedTasks(store, queue, types) : undefined;
-    });
+  const read = async (queue: string) => {
+    types ??= await readPausedTypes(store);
+    const isAffected = types.pauses.size > 0 && (await mayHavePaused(store, queue, types));
+    return isAffected ? readPausedTasks(store, queue, types) : undefined;
+  };
+  return (queue) => {
+    const reading = byQueue.get(queue) ?? read(queue);
+    byQueue.set(queue, reading);
+    return reading;
+  };
 }
 
 /** The directory of lanes has every type that was ever pending in a queue. */
@@ -136,9 +140,9 @@ async function firstOfEachKey(store: Store, inOrder: readonly WaitingEntry[]) {
   const limitsOf = ({ limits }: WaitingEntry) => limits.filter(isUnfinished);
   const cache = await readPermitCache(store, inOrder.flatMap(limitsOf));
   const first = new Map<string, WaitingEntry>();
-  for (const task of inOrder) {
+  for (const task of inOrder.toReversed()) {
     const ofOne = limitsOf(task).filter((limit) => cache.numberOf(limit).count <= 1);
-    for (const limit of ofOne) first.getOrInsert(semaphoreOf(limit), task);
+    for (const limit of ofOne) first.set(semaphoreOf(limit), task);
   }
   return first;
 }
