@@ -7,6 +7,7 @@
  * a worker without the task's definition can start it.
  */
 
+import { refuseCollected } from "../task/define/collecting.ts";
 import {
   type DelayOptions,
   type OptionWith,
@@ -88,6 +89,7 @@ export function definitionOf(plan: TaskPlan): RegisteredTask | undefined {
  * @throws TaskUnboundError (`TASK_UNBOUND`) if it was derived in a way that workers cannot know.
  */
 export function taskPlan(task: RegisteredTask, inherited: InheritedOptions): TaskPlan {
+  refuseCollected(task, "part of a chain or group");
   const changes = changesOf(task);
   const { name, limit, tags } = task;
   const hasComputedLimit = limitsFollowInput(limit);

@@ -168,6 +168,7 @@ function optionsOf(task: TaskView): Facts {
     replaces: task.replaces,
     throttle: throttle && `${throttle.key}, until ${throttle.until.toISOString()}`,
     debounce: debounce && `${debounce.key}, until ${debounce.latestAt.toISOString()} at most`,
+    "items of": task.collected?.key,
     schedule: schedule && `${schedule.name}, for ${schedule.tick.toISOString()}`,
     hook: task.hook,
     "hook of": task.hookOf,

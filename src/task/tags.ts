@@ -159,6 +159,11 @@ export function hasTagsAndChosenId(spec: SpecRecord): boolean {
   return (spec.tags ?? []).length > 0 && hasCallersId(spec);
 }
 
+/** Whether two tasks or calls have exactly the same tags, in any order. */
+export function hasSameTags(one: Tagged, other: Tagged): boolean {
+  return new Set(one.tags).symmetricDifference(new Set(other.tags)).size === 0;
+}
+
 /** Whether a tag has the form of those that the chat handler gives to the turns of a chat. */
 export function isChatTag(tag: string): boolean {
   return /^chat:[\da-f]{32}$/.test(tag);

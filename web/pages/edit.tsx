@@ -60,8 +60,10 @@ function EditForm({
   readonly done: () => void;
 }) {
   const waits = task.state === "pending" || task.state === "scheduled";
+  // Only a retry can replace a list of items.
+  const keepsInput = inputRedacted || task.encrypted || (waits && task.collected);
   const fields: readonly Field[] = [
-    ...(inputRedacted || task.encrypted ? [] : [inputField(task)]),
+    ...(keepsInput ? [] : [inputField(task)]),
     { name: "queue", label: "Queue", type: TEXT, value: task.queue },
     { name: "priority", label: "Priority (0 to 9)", type: COUNT, value: task.priority },
   ];

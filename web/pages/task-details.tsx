@@ -84,6 +84,7 @@ export function Details({
       <a href={linkTo("schedule", task.schedule.name)}>{task.schedule.name}</a>
     ),
     "unique key": task.unique,
+    "items of": task.collected?.key,
     replaces: task.replaces && <a href={linkTo("task", task.replaces)}>{task.replaces}</a>,
     generation: task.generation > 1 ? task.generation : undefined,
     snoozed: task.snoozed > 0 ? counted(task.snoozed) : undefined,

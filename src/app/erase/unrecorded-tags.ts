@@ -37,6 +37,7 @@ import {
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
 import { tagsFollowInput, tagsOfDefinition } from "../../task/tags.ts";
 
 const PAGE_SIZE = 1_000;
@@ -127,12 +128,16 @@ export class UnrecordedTags {
     const failedName = taskNameOfHook(name);
     if (failedName !== undefined) {
       // A hook has the input and the tags of the failed task, but not where those came from.
-      const belonging = await this.#of({ name: failedName, input, isUnchecked: false });
+      const belonging = await this.#ofInput(
+        { name: failedName, input, isUnchecked: false },
+        spec.hookOf,
+      );
       return belonging === "unknown" && tags ? "unrelated" : belonging;
     }
     const hasStarted = Boolean(state?.attempt);
     if (hasStarted && !byName) return "unrelated";
-    return this.#of({ name, input, isUnchecked: byName !== undefined && !tags && !hasStarted });
+    const isUnchecked = byName !== undefined && !tags && !hasStarted;
+    return this.#ofInput({ name, input, isUnchecked }, spec);
   }
 
   /** A schedule that has the tag `belongs` to it too. */
@@ -151,11 +156,21 @@ export class UnrecordedTags {
     const settings = task?.options?.settings;
     if (!isTaskName(name) || settings?.definedTags) return "unrelated";
     const isByName = !settings || settings.byName !== undefined;
-    return this.#of({ name, input: (sql ?? task)?.input, isUnchecked: isByName && !tags });
+    const call = { name, input: (sql ?? task)?.input, isUnchecked: isByName && !tags };
+    return this.#ofInput(call, settings);
+  }
+
+  /** The tags function of a `collected` task takes each of its items. */
+  async #ofInput(call: UntaggedCall, stored?: Pick<SpecRecord, "collected">): Promise<Belonging> {
+    const hasTagsOfItems = stored?.collected && this.#known.registry.find(call.name)?.tags;
+    if (!hasTagsOfItems) return this.#of(call);
+    return this.#ofParts(call.input, (items) =>
+      (items as unknown[]).map((input) => ({ name: call.name, input })),
+    );
   }
 
   async #of({ name, input, isUnchecked }: UntaggedCall): Promise<Belonging> {
-    if (name === CANVAS) return this.#ofCanvas(input);
+    if (name === CANVAS) return this.#ofParts(input, firstCallsIn);
     const definition = this.#known.registry.find(name);
     if (definition?.tags !== undefined) return this.#byDefinition(definition, input);
     const published = await this.#findPublished(name);
@@ -167,8 +182,11 @@ export class UnrecordedTags {
     return isServed ? "unrelated" : "unknown";
   }
 
-  /** A canvas belongs to the tag if all its first parts do. If only some do, a person decides. */
-  async #ofCanvas(stored: unknown): Promise<Belonging> {
+  /** A canvas or a list belongs to the tag if all its parts do. If only some do, a person decides. */
+  async #ofParts(
+    stored: unknown,
+    partsIn: (input: unknown) => Iterable<Omit<UntaggedCall, "isUnchecked">>,
+  ): Promise<Belonging> {
     let decoded: unknown;
     try {
       decoded = await this.#known.coder.decode(stored);
@@ -176,7 +194,7 @@ export class UnrecordedTags {
       return "unknown";
     }
     const found = new Set<Belonging>();
-    for (const call of firstCallsIn(decoded)) {
+    for (const call of partsIn(decoded)) {
       found.add(await this.#of({ ...call, isUnchecked: false }));
     }
     const [only = "unrelated"] = found;

@@ -18,6 +18,7 @@ import type { BoundedStore } from "../../store/bounded-store.ts";
 import type { Part } from "../../store/part.ts";
 import type { PartResult } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
+import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
@@ -37,7 +38,13 @@ import {
 import type { EncodedSpec } from "./spec.ts";
 
 /** After these errors, the task has certainly not been stored. */
-const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError, PayloadTooLargeError];
+const REFUSALS = [
+  TaskCancellingError,
+  TagMismatchError,
+  InvalidOptionsError,
+  PayloadTooLargeError,
+  DecodeFailedError,
+];
 
 /** What the producer supplies to send a batch. */
 export interface EnqueueBatchDeps {

@@ -10,11 +10,13 @@
  * - The claim is obsolete. The next try overwrites it, provided that it is unchanged. This also
  *   repairs damaged data, where the claim of a `unique` task has outlived the task.
  * - With `unique.replace`, the next try cancels the holder and takes the claim (`replace.ts`).
+ *
+ * An item of a `collected` task joins the holder by being added to its list (`add-item.ts`).
  */
 
 import type { Clock } from "../../base/time/clock.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
-import { commitWith, type ExtrasFor } from "../../store/extras.ts";
+import { commitWith } from "../../store/extras.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { asUnknown, StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/define/claim.ts";
@@ -23,8 +25,10 @@ import { requireNoClash } from "../../task/enqueue/join-check.ts";
 import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import { readClaimHolder, readOrRestoreClaim, requireJoinable } from "../moves/claim-holder.ts";
+import { withoutDeadlineOf } from "../moves/claim-part.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisePriorityPart } from "../moves/edit.ts";
+import { addItem } from "./add-item.ts";
 import {
   type EnqueueExtras,
   type EnqueueReceipt,
@@ -45,18 +49,20 @@ export async function enqueueClaimed(
   store: Store,
   clock: Clock,
   encoded: EncodedSpec,
-  { withEffect, layoutCheck, isAdmitted }: EnqueueExtras,
+  extras: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
+  const { withEffect, layoutCheck, isAdmitted } = extras;
   const { spec, bytes } = encoded;
   /** The claim that the next try overwrites. The first try expects none. */
   let expectedClaim: Entry | undefined;
   let wasResent = false;
   const tryEnqueue = async () => {
     const expectedRevision = expectedClaim?.modRevision ?? 0;
-    const part =
+    let part =
       spec.replace && expectedClaim
         ? await replacePart(store, encoded, expectedClaim, clock.now(), isAdmitted)
         : enqueuePart(spec, bytes, { staleClaim: expectedRevision, isAdmitted });
+    if (spec.collected && expectedClaim) part = withoutDeadlineOf(expectedClaim, part);
     const [result] = await commitWith(store, [part], withEffect?.(spec.id), layoutCheck());
     const { applied, revision, reads, resent = false } = ownResult(part, result as PartResult);
     wasResent ||= resent;
@@ -79,7 +85,7 @@ export async function enqueueClaimed(
       return AGAIN;
     }
     const joined =
-      claim && (await joinHolder(store, clock.now(), encoded, claim, revision, withEffect));
+      claim && (await joinHolder(store, clock.now(), encoded, claim, revision, extras));
     if (joined) return joined;
     expectedClaim = claim;
     return AGAIN;
@@ -98,13 +104,17 @@ export async function enqueueClaimed(
 async function joinHolder(
   store: Store,
   now: number,
-  { spec, debounce, caller }: EncodedSpec,
+  encoded: EncodedSpec,
   claim: Entry,
   revision: number,
-  extras: ExtrasFor | undefined,
+  extras: EnqueueExtras,
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
+  const { spec, debounce, caller } = encoded;
   const holder = await readClaimHolder(store, claim, now);
   if (!holder) return undefined;
+  if (spec.collected && holder.task) return addItem(store, now, encoded, holder.task, extras);
+  // A debounce with the key of a list, as from another release, must not replace its items.
+  if (holder.task?.spec.collected) return undefined;
   await requireJoinable(store, holder, spec);
   const { id, task } = holder;
   // The holder's own handler is making this call.
@@ -113,13 +123,13 @@ async function joinHolder(
   if (!debounce || !task) {
     const part = task && raisePriorityPart(task, spec.priority, now);
     if (!part) return { id, revision, created: false };
-    const [raised] = await commitWith(store, [part], extras?.(id));
+    const [raised] = await commitWith(store, [part], extras.withEffect?.(id));
     return raised?.applied ? { id, revision: raised.revision, created: false } : AGAIN;
   }
   // The waiting task is postponed, and may get the input, limits, priority and tags of this call.
   const { input, limits, priority } = spec;
   const part = debouncePart(task, { input, limits, priority, tagged: spec, how: debounce }, now);
-  const [moved] = await commitWith(store, [part], extras?.(id));
+  const [moved] = await commitWith(store, [part], extras.withEffect?.(id));
   if (!moved?.applied) return AGAIN;
   const replaced = debounce.payload === "last";
   return { id, revision: moved.revision, created: false, replaced };

@@ -172,20 +172,26 @@ export function nearlyFull(id: string): StoreNearlyFullError {
  */
 export function explainedIfUnconfirmed(
   error: unknown,
-  { claim, signal }: EnqueueRequest,
+  { claim, signal, options, once }: EnqueueRequest,
   id: string,
 ): unknown {
   if (!isUnavailable(error) && !(error instanceof StoreClosedError)) return error;
   const { applied, code, cause } = error;
   const joins = claim?.kind === "debounce";
-  const again = joins
+  const isItem = options.settings.collected !== undefined;
+  const itemAgain = once
+    ? "Repeating the call is safe."
+    : "Repeating the call may add the item twice, because it has no id.";
+  const taskAgain = joins
     ? "Repeating the call is safe: it joins the task with the same key if that has not started."
     : "Enqueue it again with the same id: that creates no duplicate.";
+  const again = isItem ? itemAgain : taskAgain;
+  const subject = signal ? `The signal for task ${id}` : `Task ${id}`;
   const outcomeText =
     applied === "no"
       ? "was not accepted by this call."
       : `may have been accepted, or may still be. ${signal ? SIGNAL_AGAIN : again}`;
-  const text = `${signal ? "The signal for task" : "Task"} ${id} ${outcomeText} ${error.message}`;
+  const text = `${isItem ? "The item" : subject} ${outcomeText} ${error.message}`;
   const errorByCode = {
     STORE_CLOSED: () => new StoreClosedError(text, applied),
     STORE_FULL: () => new StoreFullError(text, applied, cause),

@@ -17,10 +17,20 @@
  * there are any, a copy of it is kept. Say A runs with plain `unique`, and B replaces it. The claim
  * now names B, but A's end deletes it all the same. `claim-holder.ts` restores it from the copy.
  */
-import { del, type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
-import type { Revision } from "../../store/store.ts";
+import {
+  del,
+  type Guard,
+  keyAbsent,
+  keyUnchanged,
+  type Part,
+  put,
+  type Write,
+} from "../../store/part.ts";
+import type { Entry, Revision } from "../../store/store.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { claimCopyKey, claimDeadlineKey } from "../../task/keys/claim-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeClaim } from "../../task/records/decode.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
 /** How long after its task is due the Beat checks a claim, and the interval of further checks. */
@@ -61,6 +71,17 @@ export function claimWrites(key: string, record: ClaimRecord): Write[] {
   if (!isReplaceClaim(record)) return writes;
   const copyKey = claimCopyKey(key);
   return [...writes, record.earlier?.length ? put(copyKey, value) : del(copyKey)];
+}
+
+/**
+ * Lets a part that overwrites `claim` also delete its entry under `deadline/`. That of a full list
+ * would otherwise keep the user's key for the rest of the wait, even after an erasure.
+ */
+export function withoutDeadlineOf(claim: Entry, part: Part): Part {
+  const until = readOr(claim, decodeClaim)?.until;
+  const key = until === undefined ? undefined : claimDeadlineKey(until, claim.key);
+  if (key === undefined || part.writes.some((write) => write.key === key)) return part;
+  return { ...part, writes: [...part.writes, del(key)] };
 }
 
 /** Whether a claim was written for `unique.replace`. */

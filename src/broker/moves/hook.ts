@@ -66,7 +66,7 @@ export function hookFor(
   if (end.state !== "failed" && end.state !== "expired") return undefined;
   // A chunk handles several inputs of a map, so its input is a list, which the hook does not take.
   if (!isFullSpec(task) || !task.onFailed || task.chunk) return undefined;
-  const { id, input, headers, tags, retention } = task;
+  const { id, input, headers, tags, retention, collected } = task;
   const { queue, priority } = positionOf(task, end);
   // The id has the time of the failure and a digest of the failed run, so nothing in it is random.
   const runDigest = digestOf([id, sequenceOf(task), end.generation]).toUpperCase();
@@ -82,7 +82,7 @@ export function hookFor(
     ...(retention && { retention }),
     createdAt: end.at,
     ...((storeHasSeeds || task.seed !== undefined) && seedOfHook(task, generationOf(end))),
-    hookOf: { id, ...failureForHook(task, end) },
+    hookOf: { id, ...failureForHook(task, end), ...(collected && { collected }) },
   };
 }
 

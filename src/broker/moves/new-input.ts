@@ -12,10 +12,12 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { runsCanvas } from "../../base/values/canvas-names.ts";
 import type { Store } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf, resolveClaim } from "../../task/define/claim.ts";
+import { asList, inputSchemaOf, itemsIn } from "../../task/define/collecting.ts";
 import { WORKER_ADDED_OPTIONS } from "../../task/define/enqueue-options.ts";
 import { parseWith } from "../../task/define/input.ts";
 import {
@@ -51,12 +53,16 @@ export async function resolveNewInput(
   // Throws if the task is encoded and this process lacks the codec's key for it.
   requireKey(spec, "give it a new input");
   const { name, limits = [] } = withoutInheritedPermits(spec);
-  const checked = await parseWith(definition?.input, `input of ${name}`, value);
+  if (spec.collected) requireNewList(spec, value, action);
+  const items = await parsedItems(spec, definition, value);
+  const [checked] = items;
   const isSameInput = isDeepStrictEqual(value, spec.input);
-  if (spec.inputTags && !isSameInput) requireSameTags(spec, definition, checked);
+  if (spec.inputTags && !isSameInput) {
+    for (const item of items) requireSameTags(spec, definition, item);
+  }
   // A canvas leaves the limits to the tasks that it starts.
   if (isSameInput || runsCanvas(name)) return { value };
-  const staleOption = staleClaim(spec, definition, checked);
+  const staleOption = spec.collected ? undefined : staleClaim(spec, definition, checked);
   if (staleOption) warnOfOption(name, staleOption, action);
   const agent = definition?.agentOf?.(checked as never);
   if (!definition || keepsLimits(spec))
@@ -64,9 +70,33 @@ export async function resolveNewInput(
   const declared = declaredLimits(name, definition.limit).map((limit) => limit.name);
   const undeclared = limits.filter((limit) => !declared.includes(limit.name));
   const computed = resolveLimits(name, definition.limit, undefined, checked) ?? [];
+  const hasOtherLimits = (item: unknown) =>
+    !isDeepStrictEqual(resolveLimits(name, definition.limit, undefined, item) ?? [], computed);
+  if (items.slice(1).some(hasOtherLimits)) {
+    throw new InvalidOptionsError(`All items of task ${spec.id} must have the same limit keys.`);
+  }
   // Refuses an input that costs more than its whole budget.
   if (computed.some(isBudget)) await new BudgetCheck().require(store, computed);
   return { value, agent, limits: [...undeclared, ...computed] };
+}
+
+/** Only a retry can give a `collected` task another input, which is its whole list. */
+function requireNewList({ id }: SpecRecord, value: unknown, action: "edit" | "retry"): void {
+  if (action === "edit") {
+    throw new InvalidOptionsError(
+      `Task ${id} holds the items of many calls, so an edit cannot replace its input. Cancel ` +
+        "it, and retry it with a new list. Nothing was changed.",
+    );
+  }
+  if (Array.isArray(value) && value.length > 0) return;
+  throw new InvalidOptionsError(`The input of task ${id} must be a list of one or more items.`);
+}
+
+/** The input as the schema returns it: for a list each of its items, and else as the only item. */
+async function parsedItems(spec: SpecRecord, task: RegisteredTask | undefined, value: unknown) {
+  if (!task) return [value];
+  const what = `input of ${spec.name}`;
+  return itemsIn(task, await parseWith(inputSchemaOf(task, spec), what, asList(task, spec, value)));
 }
 
 /**

@@ -167,8 +167,11 @@ function nextSpec(task: LastRun, cause: RunCause, readyAt: number): SpecRecord {
 }
 
 /** `again()` drops `expiresAt`, which limits only the first start, and `signalsAfter`. */
-function specAfterAgain(task: LastRun, { input: value, agent, limits }: TakenInput): SpecRecord {
-  const { expiresAt: _expiresAt, signalsAfter: _signalsAfter, ...last } = task.spec;
+function specAfterAgain(task: LastRun, taken: TakenInput): SpecRecord {
+  const { input: value, agent, limits, collected } = taken;
+  const { expiresAt: _expiresAt, signalsAfter: _signalsAfter, ...rest } = task.spec;
+  // A task that has run as a list of one now stores a list.
+  const last = collected ? { ...rest, collected } : rest;
   const input = { value, agent, limits: withCosts(last, limits) };
   // A child that loops remembers a digest of the input that its parent first gave it.
   const origin = last.parent && { origin: last.origin ?? digestOf([last.input]) };

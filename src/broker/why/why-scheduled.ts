@@ -118,6 +118,9 @@ function laterReason({ id, spec, state }: StoredTask, redacted: TaskView, left: 
     return because("put-off", `Its handler postponed it; it continues in ${left}${what}`, remedy);
   }
   const { debounce } = spec;
+  if (debounce && spec.collected) {
+    return because("due-later", `It is due in ${left}, and collects items until then`);
+  }
   if (debounce) {
     const until = new Date(debounce.latestAt).toISOString();
     const text =

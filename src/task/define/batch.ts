@@ -20,6 +20,7 @@ import { isError } from "../../base/values/thrown.ts";
 import type { Store } from "../../store/store.ts";
 import { FinalError } from "../failure.ts";
 import { type BatchOptions, refuseIsolatedBatch, resolveBatch } from "./batch-limits.ts";
+import { checkCollecting } from "./collecting.ts";
 import type { TaskContext } from "./context.ts";
 import type { Directive } from "./outcome.ts";
 import { StepMisusedError, type TaskSteps } from "./steps.ts";
@@ -219,6 +220,7 @@ export function batched(
       : defineTask(withRun(given, run));
   Object.assign(task, { batch });
   refuseIsolatedBatch(task);
+  checkCollecting(task);
   return task;
 }
 

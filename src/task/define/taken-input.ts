@@ -5,10 +5,13 @@
  *
  * The parameter `at` is the input's position for error messages, such as `[3]`.
  */
+
+import { copyJson } from "../../base/values/json.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { passedInputOf } from "../read/task-payloads.ts";
 import type { LimitRecord } from "../records/limit-record.ts";
 import { type Tagged, tagsFollowInput, tagsOfDefinition } from "../tags.ts";
+import { inputSchemaOf } from "./collecting.ts";
 import { parseWith } from "./input.ts";
 import { limitsFollowInput, resolveLimits } from "./limit-options.ts";
 import type { RegisteredTask } from "./task.ts";
@@ -25,6 +28,8 @@ export interface TakenInput {
   readonly agent?: string;
   /** For a chunk: the indexes of inputs that are `undefined`, which JSON stores as `null`. */
   readonly absent?: readonly number[];
+  /** 1: the input is a list of items. */
+  readonly collected?: number | undefined;
 }
 
 /**
@@ -57,6 +62,19 @@ export function takeInput(
   if (!schema) return build(given, given);
   const copy = passedInputOf(given, bytesMax, name, at, sizeRule);
   return async () => build(copy, await parseWith(schema, `input${at} of ${name}`, copy));
+}
+
+/** Takes the list with which a `collected` task starts over. It keeps its limits and tags. */
+export function takeList(
+  task: RegisteredTask,
+  given: unknown,
+  bytesMax: BytesMax,
+): () => Promise<TakenInput> {
+  const input = inputOf(given, bytesMax, task.name);
+  return async () => {
+    await parseWith(inputSchemaOf(task, {}), `input of ${task.name}`, copyJson(input));
+    return { input, collected: 1 };
+  };
 }
 
 /**

@@ -10,6 +10,7 @@ import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { marksOf } from "../../base/values/marks.ts";
 import type { Store } from "../../store/store.ts";
+import { collectingOf } from "../define/collecting.ts";
 import type { TaskOptions } from "../define/enqueue-options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import { definitionKey } from "../keys/definition-keys.ts";
@@ -37,6 +38,8 @@ export interface PublishedOptions {
   readonly ownWorker?: number;
   /** 1 if its tasks are webhooks; see `records/third-party.ts`. */
   readonly thirdParty?: number;
+  /** 1 if it collects items, so that a call needs its definition. */
+  readonly collected?: number | undefined;
 }
 
 /** The record at `definition/{name}`. */
@@ -60,6 +63,7 @@ export const decodePublished: Decoder<PublishedDefinition> = decoder(COMMON, {
   onFailed: "number?",
   ownWorker: "number?",
   thirdParty: "number?",
+  collected: "number?",
   hash: "text",
   superseded: "texts",
   at: "number",
@@ -82,6 +86,7 @@ export function optionsToPublish(task: TaskOptions, encodes: boolean): Published
     ...(task.onFailed && { onFailed: 1 }),
     ...(marksOf(task)?.ownWorker && { ownWorker: 1 }),
     ...(marksOf(task)?.thirdParty && { thirdParty: 1 }),
+    ...(collectingOf(task) && { collected: 1 }),
   };
 }
 

@@ -141,6 +141,8 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly throttle: { readonly key: string; readonly until: Date } | undefined;
   /** Its debounce key. Calls with this key postpone the waiting task, but not past `latestAt`. */
   readonly debounce: { readonly key: string; readonly latestAt: Date } | undefined;
+  /** Set if its input is a list of items. The `key` of its items is gone after a manual retry. */
+  readonly collected?: { readonly key: string | undefined } | undefined;
   readonly createdAt: Date;
   /** When a worker last took it. */
   readonly startedAt: Date | undefined;
@@ -279,12 +281,14 @@ function lateView(late: LateResult): LateResult {
 }
 
 /** The fields for `unique`, `throttle` and `debounce`, with the keys as users gave them. */
-function claimViews({ unique, replace, throttle, debounce }: SpecRecord) {
+function claimViews({ unique, replace, throttle, debounce: claim, collected }: SpecRecord) {
+  const debounce = collected ? undefined : claim;
   return {
     unique: keyText(unique ?? replace?.key),
     replaces: replace?.of,
     throttle: throttle && { key: keyText(throttle.key), until: new Date(throttle.until) },
     debounce: debounce && { key: keyText(debounce.key), latestAt: new Date(debounce.latestAt) },
+    ...(collected && { collected: { key: keyText(claim?.key) } }),
   };
 }
 

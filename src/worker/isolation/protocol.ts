@@ -43,6 +43,8 @@ export interface TaskLocation {
  * and the other fields from which the idempotency key is derived.
  */
 export interface RunCall extends TaskLocation, KeySource {
+  /** 1: the input is a list of items. */
+  readonly collected?: number | undefined;
   readonly resultBytesMax: BytesMax;
   /** Whether a workflow has started the task. */
   readonly isStep: boolean;

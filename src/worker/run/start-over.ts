@@ -15,8 +15,9 @@ import { nextRun, nextRunWrites, type RunCause } from "../../broker/retry/next-r
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { untilReleased } from "../../task/changes/loop-hold.ts";
+import { collectingOf } from "../../task/define/collecting.ts";
 import type { Again } from "../../task/define/outcome.ts";
-import { takeInput } from "../../task/define/taken-input.ts";
+import { takeInput, takeList } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { bytesMaxOf } from "../../task/read/task-payloads.ts";
 import { hasSteps, isDeferred, roundOf } from "../../task/records/current.ts";
@@ -44,7 +45,10 @@ export async function startOver(
   { input }: Again,
   { store, runtime, resultBytesMax }: AttemptRunDeps & { readonly resultBytesMax: BytesMax },
 ): Promise<Outcome> {
-  const copied = takeInput(task, input, bytesMaxOf(run.spec ?? {}, resultBytesMax));
+  const bytesMax = bytesMaxOf(run.spec ?? {}, resultBytesMax);
+  const copied = collectingOf(task)
+    ? takeList(task, input, bytesMax)
+    : takeInput(task, input, bytesMax);
   // If the task has a schema, `takeInput` returns a function that validates the input.
   const again = typeof copied === "function" ? await copied() : copied;
   if (roundOf(run.spec) % ROUNDS_PER_HOLD_CHECK === 0) {

@@ -8,6 +8,7 @@
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { withAdditions } from "../../../broker/enqueue/spec.ts";
 import { awaitingClaim } from "../../../broker/moves/zombie-markers.ts";
+import { refuseCollected } from "../../../task/define/collecting.ts";
 import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { hasBudget, limitsFollowInput } from "../../../task/define/limit-options.ts";
@@ -39,6 +40,7 @@ export function childTemplate(
   { largeResult, ...options }: Omit<RunOptions, "as">,
   isChunk = false,
 ): EnqueueRequest {
+  refuseCollected(task, "the child of a workflow");
   const { priority } = host.attempt.position;
   if (isChunk) requireChunkable(task, options.atMostOnce ?? task.atMostOnce);
   const definition = withOverrides(task, {
