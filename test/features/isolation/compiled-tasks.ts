@@ -12,5 +12,6 @@ export const derived: typeof tasks.derived = compiled.derived;
 export const inline: typeof tasks.inline = compiled.inline;
 export const inProcess: typeof tasks.inProcess = compiled.inProcess;
 export const inThread: typeof tasks.inThread = compiled.inThread;
+export const joined: typeof tasks.joined = compiled.joined;
 export const picky: typeof tasks.picky = compiled.picky;
 export const shout: typeof tasks.shout = compiled.shout;

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parentPort, threadId } from "node:worker_threads";
 import { z } from "zod";
 import { CommandFailedError } from "../../../src/kinds/command/command-errors.ts";
+import { collected } from "../../../src/task/define/collected.ts";
 import type { HttpContextFields, TaskContext } from "../../../src/task/define/context.ts";
 import type { IsolateKind } from "../../../src/task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../../src/task/define/outcome.ts";
@@ -215,6 +216,12 @@ export const derived = defineTask({
   run: async (base, { words }, ctx) => `${await base({ text: words }, ctx)} in ${process.pid}`,
   mapError: (error) => new DiskGoneError(`mapped: ${(error as Error).message}`),
 });
+
+export const joined = collected(
+  { name: "isolation.joined", isolate: "thread", input: z.string().transform(Number) },
+  { key: () => "all", wait: "1h", size: 2 },
+  (numbers) => ({ numbers, isInRunner: parentPort !== null }),
+);
 
 class Shout extends BaseTask<{ text: string }, string> {
   readonly name = "isolation.class";
