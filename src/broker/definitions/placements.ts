@@ -5,8 +5,11 @@
  * may name a queue that nobody serves any more. The call then stays in the default queue, where a
  * worker applies its own definition (`worker/run/by-name.ts`). So does a call that comes before
  * the record.
+ *
+ * A type that collects items has no placement: a call by name is refused.
  */
 import type { Store } from "../../store/store.ts";
+import { needsDefinition } from "../../task/define/collecting.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { missingPlacement, type Placement } from "../../task/enqueue/placement.ts";
 import {
@@ -31,11 +34,18 @@ export class Placements {
     this.#definitions = definitions;
   }
 
-  /** The placement for calls by name; `undefined` if there is none. @throws StoreError */
+  /**
+   * The placement for calls by name; `undefined` if there is none.
+   *
+   * @throws StoreError, or InvalidOptionsError if the type collects items.
+   */
   find(name: string): Promise<Placement | undefined> {
     const read = this.#definitions.find(name);
     return this.#found.getOrInsertComputed(read, () => {
-      const found = read.then((published) => unlessAbandoned(this.#store, name, published));
+      const found = read.then((published) => {
+        if (published?.collected) throw needsDefinition(name);
+        return unlessAbandoned(this.#store, name, published);
+      });
       found.catch(() => this.#found.delete(read));
       return found;
     });
@@ -48,6 +58,7 @@ export class Placements {
     calls: readonly EnqueueRequest[],
   ): Promise<boolean> {
     const published = await this.#definitions.findIn(transaction, name);
+    if (published?.collected) throw needsDefinition(name);
     return calls.some(({ options }) => missingPlacement(options.settings, published));
   }
 }

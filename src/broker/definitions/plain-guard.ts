@@ -1,13 +1,11 @@
 /**
  * Keeps a process without a codec from storing a plain payload for a task type whose workers
- * encrypt. Workers publish that with each definition. A process with any codec is not checked, not
+ * encrypt. Workers publish that with each definition. A process with any codec has no guard, not
  * even with `decodeOnly`, so that a codec can be turned on and off during deploys.
  *
- * In every process, it also refuses a call by name for a type that collects items.
- *
- * While the store's `meta` shows that no app has had either feature (`mayHaveCodec`), no definition
- * is read. A single enqueue notices a change of `meta` through the layout check of its own commit.
- * Other calls read `meta` again once the last check is stale.
+ * While the store's `meta` shows that no app has had a codec, no definition is read. A single
+ * enqueue notices a change of `meta` through the layout check of its own commit. Other calls read
+ * `meta` again once the last check is stale.
  */
 
 import { within } from "../../base/async/within.ts";
@@ -34,8 +32,6 @@ export interface PlainCall {
   /** The signal of `signalOrStart`. */
   readonly signal?: unknown;
   readonly allowPlain?: boolean | undefined;
-  /** `byName` is set if the caller lacks the definition. */
-  readonly options?: { readonly settings: Pick<SpecRecord, "byName"> } | undefined;
 }
 
 /** A user's SQL transaction. Its calls must not wait for another connection, so they read in it. */
@@ -49,17 +45,15 @@ interface CallExtras {
   readonly layoutCheck: () => Extras | undefined;
 }
 
-/** The guard of one app. */
+/** The guard of one app that has no codec. */
 export class PlainGuard {
   readonly #clock: Clock;
   readonly #layout: LayoutMonitor;
   readonly #definitions: PublishedDefinitions;
-  readonly #hasCodec: boolean;
   /** The read of `meta` that is under way. Calls share it, and so keep their order. */
   #refreshing: Promise<void> | undefined;
 
-  constructor(store: Store, clock: Clock, layout: LayoutMonitor, hasCodec: boolean) {
-    this.#hasCodec = hasCodec;
+  constructor(store: Store, clock: Clock, layout: LayoutMonitor) {
     this.#clock = clock;
     this.#layout = layout;
     this.#definitions = new PublishedDefinitions(store, clock);
@@ -69,16 +63,10 @@ export class PlainGuard {
    * Checks a call by what is known of `meta`; `undefined` if there is nothing to wait for. Its
    * commit must use {@link extrasFor}.
    *
-   * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the workers encrypt, or collect items.
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the workers encrypt.
    */
   check(call: PlainCall): Promise<void> | undefined {
-    const isChecked = this.#layout.mayHaveCodec && (!this.#hasCodec || isByName(call));
-    return isChecked ? this.#requireCalls([call]) : undefined;
-  }
-
-  /** Checks a stored request. Whether its input may be plain was decided at its call. */
-  checkRequest(call: PlainCall): Promise<void> | undefined {
-    return isByName(call) ? this.checkAll([{ ...call, allowPlain: true }]) : undefined;
+    return this.#layout.mayHaveCodec ? this.#requireCalls([call]) : undefined;
   }
 
   /**
@@ -106,7 +94,6 @@ export class PlainGuard {
 
   /** Like {@link check}, for calls whose commits do not use {@link extrasFor}. */
   checkAll(calls: readonly PlainCall[], open?: OpenTransaction): Promise<void> | undefined {
-    if (this.#hasCodec && !calls.some(isByName)) return undefined;
     return this.#ifCodec(open, () => this.#requireCalls(calls, open));
   }
 
@@ -120,7 +107,6 @@ export class PlainGuard {
     action: string,
     open?: OpenTransaction,
   ): Promise<void> | undefined {
-    if (this.#hasCodec) return undefined;
     return this.#ifCodec(open, async () => {
       const name = await this.#firstEncrypted([task], open);
       if (name === undefined) return;
@@ -148,10 +134,6 @@ export class PlainGuard {
   }
 
   async #requireCalls(calls: readonly PlainCall[], open?: OpenTransaction): Promise<void> {
-    for (const name of new Set(calls.filter(isByName).map((call) => call.name))) {
-      if ((await this.#find(name, open))?.collected) throw needsDefinition(name);
-    }
-    if (this.#hasCodec) return;
     const unmeant = calls.filter(
       ({ input, signal, allowPlain }) =>
         !allowPlain && (input !== undefined || signal !== undefined),
@@ -178,15 +160,4 @@ export class PlainGuard {
     const get = async (key: string) => (await open.inbox.read(open.tx, [key])).map(unwritten)[0];
     return this.#definitions.findIn({ get }, kind);
   }
-}
-
-function isByName({ options }: PlainCall): boolean {
-  return options?.settings.byName !== undefined;
-}
-
-function needsDefinition(name: string): InvalidOptionsError {
-  return new InvalidOptionsError(
-    `Task ${name} collects items, and only its definition knows their key, so nothing was ` +
-      "enqueued or scheduled. Call its delay(item) in an app that lists it; give a command --app FILE.",
-  );
 }

@@ -80,6 +80,14 @@ export function refuseCollected(task: { readonly name: string }, use: string): v
   );
 }
 
+/** The error for a call by name, or a schedule by name, of a task that collects. */
+export function needsDefinition(name: string): InvalidOptionsError {
+  return new InvalidOptionsError(
+    `Task ${name} collects items, and only its definition knows their key. Call its ` +
+      "delay(item) in an app that lists it; give a command --app FILE.",
+  );
+}
+
 /**
  * Checks the options of an item's call. Returns the name of its idempotency record, if it has an id.
  *

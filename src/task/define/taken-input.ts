@@ -70,7 +70,7 @@ export function takeList(
   given: unknown,
   bytesMax: BytesMax,
 ): () => Promise<TakenInput> {
-  const input = inputOf(given, bytesMax, task.name);
+  const input = passedInputOf(given, bytesMax, task.name);
   return async () => {
     await parseWith(inputSchemaOf(task, {}), `input of ${task.name}`, copyJson(input));
     return { input, collected: 1 };

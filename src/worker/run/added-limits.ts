@@ -13,7 +13,6 @@
  */
 import { messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
-import { copyJson } from "../../base/values/json.ts";
 import { isBudget } from "../../broker/limits/budget-cache.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { withoutInheritedPermits } from "../../broker/moves/change-spec.ts";
@@ -31,7 +30,7 @@ import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { requireBudgets, withRequestRevision } from "./by-name.ts";
-import { checkedInput } from "./call-handler.ts";
+import { inputForKeys } from "./call-handler.ts";
 import { hasRunUnderLimits } from "./limits-by-name.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
@@ -99,7 +98,7 @@ async function resolveFor(task: RegisteredTask, spec: SpecRecord, limits: LimitO
   const needsInput = limitsFollowInput(limits);
   if (spec.chunk && (needsInput || hasBudget(limits)))
     throw new Error("A chunk has many inputs, and so no key or cost.");
-  const input = needsInput && (await checkedInput(task, spec, copyJson(spec.input)));
+  const input = needsInput && (await inputForKeys(task, spec));
   return limits.flatMap((limit) => resolveLimits(spec.name, limit, undefined, input) ?? []);
 }
 

@@ -10,6 +10,7 @@ import {
   FinalError,
 } from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
+import type { TaskHandle } from "../../../src/task/define/handle.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { createWorld } from "../../support/world.ts";
 import { joined } from "../isolation/compiled-tasks.ts";
@@ -205,6 +206,19 @@ test("after a rollback to a plain task, a list fails whole, and runs after a ret
   await world.drive(worker.stop());
   await world.drive(app.createWorker().start());
   expect(await world.drive((await world.drive(list.retry())).result())).toEqual([1, 2]);
+});
+
+test("a waiting list gains a deploy's limit, with the key of its items", async () => {
+  await using world = createWorld();
+  const before = digest();
+  await world.app([before]);
+  const list = await before.delay(note(1));
+  const keys: unknown[] = [];
+  const key = (item: Note) => `${keys.push(item)}`;
+  const app = await world.app([digest({ limit: { key, running: 1 } })]);
+  await world.drive(app.createWorker().start());
+  expect(await world.drive(list.result())).toEqual([1]);
+  expect(keys).toEqual([note(1)]);
 });
 
 test("a deploy that adds tags or a limit begins a new list, and erasure finds the old", async () => {

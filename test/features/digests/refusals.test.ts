@@ -101,7 +101,7 @@ test("children, canvases and schedules are refused", async () => {
     const ended = (await parent.delay(null)).result();
     await expect(world.drive<unknown>(ended)).rejects.toThrow("cannot be the child of a workflow");
   }
-  const canvas = async () => group(notify, notify).delay(note(1));
+  const canvas = async () => group({ notify }).delay(note(1));
   await expect(canvas()).rejects.toThrow("cannot be part of a chain or group");
   const timing = { input: note(1), every: "1h" } as const;
   const stored = app.schedules.create("s", { task: "notify", ...timing });
