@@ -182,7 +182,7 @@ export class UnrecordedTags {
     return isServed ? "unrelated" : "unknown";
   }
 
-  /** A canvas or a list belongs to the tag if all its parts do. If only some do, a person decides. */
+  /** A canvas or list belongs to the tag if all its parts do. If some do, a person decides. */
   async #ofParts(
     stored: unknown,
     partsIn: (input: unknown) => Iterable<Omit<UntaggedCall, "isUnchecked">>,

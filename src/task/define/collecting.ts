@@ -71,7 +71,7 @@ export function checkCollecting(task: Definition): void {
   }
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if the task collects. `use` is what it is for. */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if the task collects. `use` is refused. */
 export function refuseCollected(task: { readonly name: string }, use: string): void {
   if (!collectingOf(task)) return;
   throw new InvalidOptionsError(
@@ -89,7 +89,7 @@ export function needsDefinition(name: string): InvalidOptionsError {
 }
 
 /**
- * Checks the options of an item's call. Returns the name of its idempotency record, if it has an id.
+ * Checks the options of an item's call. With an id, returns the name of its idempotency record.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an option that would apply to the whole list.
  */
@@ -131,8 +131,10 @@ interface Stored {
  * the result of {@link asList}.
  */
 export function inputSchemaOf(task: Definition, stored: Stored): StandardSchemaV1 | undefined {
-  if (collectingOf(task)) return LIST_SCHEMAS.getOrInsertComputed(task, listSchemaOf);
-  return stored.collected ? REFUSES_LISTS : task.input;
+  if (!collectingOf(task)) return stored.collected ? REFUSES_LISTS : task.input;
+  const schema = LIST_SCHEMAS.get(task) ?? listSchemaOf(task);
+  LIST_SCHEMAS.set(task, schema);
+  return schema;
 }
 
 /** A task that was stored before its type collected runs as a list of one. */

@@ -126,6 +126,18 @@ test("recorded app: with --store, a plain input needs --allow-plain", async () =
   expect(isStoredPlain()).toBe(true);
 });
 
+test("recorded app: with --store, an item of a digest needs --app", async () => {
+  const tasks = `import { collected, createApp } from "etask";
+    const join = collected({ name: "join" }, { key: () => "k", wait: "1h", size: 1 }, String);
+    export const app = createApp({ store: "embedded:./own", tasks: [join] });`;
+  await using project = await makeProject({ ...MANIFEST, "src/tasks.js": tasks });
+  project.start("worker");
+  const added = await project.etask("enqueue join --input 7 --id seven --wait");
+  expect(added).toMatchObject({ code: 0, stdout: expect.stringContaining("7") });
+  const refused = await project.etask("enqueue join --input 8 --store embedded:own");
+  expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("collects items") });
+});
+
 test("recorded app: with --store, an erasure is incomplete until it gets --app", async () => {
   const tasks = `import { defineTask } from "etask";
     export const remind = defineTask({ name: "remind", run() {}, tags: (tenant) => [tenant] });`;

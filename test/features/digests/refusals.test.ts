@@ -6,6 +6,7 @@ import { createClient } from "../../../src/client/index.ts";
 import {
   batched,
   collected,
+  createApp,
   defineSchedule,
   defineSignal,
   defineTask,
@@ -160,6 +161,15 @@ test("the dashboard adds one item, shows the list, and edits all but its input",
   await client.call("tasks.edit", { id, priority: 9 });
   const view = { input: [note(1), note(2)], collected: { key: "ann" }, priority: 9 };
   expect(await client.call("tasks.get", { id })).toMatchObject(view);
+});
+
+test("a server without the definition refuses an item over HTTP", async () => {
+  await using served = await serveDashboard();
+  await using app = await createApp({ store: served.app.store, tasks: [digest()], logger: false });
+  await app.createWorker().start();
+  const call = { name: "notify", input: note(1), queue: "default" };
+  const sent = createClient({ url: served.url }).call("tasks.enqueue", call);
+  await expect(sent).rejects.toThrow(NEEDS_DEFINITION);
 });
 
 test("a store below layout 4 is refused", async () => {

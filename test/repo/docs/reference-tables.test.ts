@@ -6,6 +6,7 @@ import { createProgram } from "../../../src/cli/program.ts";
 import { serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { defineSchedule } from "../../../src/schedule/define-schedule.ts";
 import { batched } from "../../../src/task/define/batch.ts";
+import { collected } from "../../../src/task/define/collected.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { OPTION_TABLE } from "../../../src/task/define/enqueue-options.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
@@ -73,6 +74,7 @@ test("reference: docs/options.md has every option of tasks and schedules", async
     expect(optionsUnder(option), option).toEqual(known);
   }
   expect(optionsUnder("Batches")).toEqual(await knownTo(() => batched({ name: "t" }, nope, run)));
+  expect(optionsUnder("Digests")).toEqual(await knownTo(() => collected({ name: "t" }, nope, run)));
   // The section's own text explains these two.
   const ofSchedules = without(await knownTo(() => defineSchedule(nope)), "task", "input");
   expect(optionsUnder("Schedules")).toEqual(ofSchedules);

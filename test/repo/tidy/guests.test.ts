@@ -56,6 +56,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/app-definition",
     "define/bindings",
     "define/class-members",
+    "define/collecting",
     "define/compiler",
     "define/enqueuer",
     "define/input",

@@ -66,6 +66,8 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["defineEvent", "a", run, BAD],
     ["batched", { name: "a", ...BAD }, { size: 2 }, run],
     ["batched", { name: "a" }, { size: 2, ...BAD }, run],
+    ["collected", { name: "a", ...BAD }, { key: String, wait: "1s" }, run],
+    ["collected", { name: "a" }, { key: String, wait: "1s", ...BAD }, run],
     ["each taskTool", job, BAD],
     ["browserTool", { inputSchema: {} }, BAD],
     ["runAgent", {}, {}, BAD],
@@ -156,6 +158,11 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   "declareTask()": [
     ["derive", BAD],
     ["implement", { run, ...BAD }],
+  ],
+  "collected()": [["implement", { run, ...BAD }]],
+  "collected().implement()": [
+    ["delay", 1, BAD],
+    ["derive", BAD],
   ],
   BaseTask: [
     ["delay delayMany", [1], BAD],
@@ -250,7 +257,8 @@ const WITHOUT_ROW = {
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
     BaseTask.tags KeyedOptions.tags encrypt().* db db.* use
-    RegisteredTask.* TaskOptions.onFailed tasks.onFailed`,
+    RegisteredTask.* TaskOptions.onFailed tasks.onFailed
+    extension.* implementation.* options.onFailed`,
   "is the contract between etask and its drivers": `
     EmbeddedStore.* Enqueuer.* EtcdStore.* MemoryStorage.* PendingDeposit.* Store.* StoreInbox.*
     StoreRequests.* StoreUpkeep.*`,
@@ -278,6 +286,9 @@ async function agentOf(app: etask.App, use: Use): Promise<rpc.Agent> {
 
 const remote = rpc.rpcTask({ name: "remote", agent: "a", method: "remote" });
 
+const declaredDigest = () =>
+  etask.collected(etask.declareTask({ name: "digest" }), { key: String, wait: "1s" });
+
 /** Calls `use` with an object of the type. Any other type is the app's member of that name. */
 const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<void>>> = {
   exports: (use) => use(EXPORTS),
@@ -286,6 +297,12 @@ const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<vo
   TaskOperations: (use, app) => use(app.tasks),
   BaseTask: (use) => use(job),
   "declareTask()": (use) => use(etask.declareTask({ name: "declared" })),
+  "collected()": (use) => use(declaredDigest()),
+  async "collected().implement()"(use, app) {
+    const digest = declaredDigest().implement({ run });
+    await app.addTasks([digest]);
+    await use(digest);
+  },
   TaskHandle: (use) => use(job.handle(ID)),
   TaskEvent: (use) => use(etask.defineEvent("a", run)),
   async EventCalls(use) {
