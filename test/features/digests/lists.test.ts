@@ -6,6 +6,7 @@ import { prefixRange } from "../../../src/store/range.ts";
 import { ADMISSION_KEY } from "../../../src/task/keys/keyspace.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { deleting, putting } from "../../support/commit-holds.ts";
+import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
 import { digest, MINUTE_MS, type Note, note, numbersIn, range, storedLists } from "./support.ts";
 
@@ -190,6 +191,15 @@ test("a nearly full store takes no item, unless a workflow sends it", async () =
   await world.drive(sent.result());
   await world.store.commit([{ guards: [], writes: [del(ADMISSION_KEY)] }]);
   expect(await storedLists(app)).toEqual([[1, 3]]);
+});
+
+test("other tasks of the app need no read for a digest's sake", async () => {
+  await using world = createWorld();
+  const plain = defineTask({ name: "plain", run: () => {} });
+  const { store } = await troubledApp(world, [digest(), plain]);
+  store.reads.length = 0;
+  await plain.delay();
+  expect(store.reads).toEqual([]);
 });
 
 test("an erasure leaves no record with the key, also of full lists", async () => {

@@ -25,12 +25,23 @@ test.each([{}, withKeys(KEY_A)])(
     expect(await storedLists(app)).toEqual([[0]]);
     await tx.query("COMMIT");
     await app.createWorker().start();
-    await notify.delay(note(249));
     expect(await repeat.result()).toEqual(range(100));
     expect(await handles[0]?.result()).toEqual(range(200).slice(100));
+    await notify.delay(note(249));
     expect((await storedLists(app)).slice(2)).toEqual([range(250).slice(200)]);
   },
 );
+
+test("a direct call comes after the item of a transaction, also without a worker", async () => {
+  const store = newStoreIn(server().url);
+  const notify = digest();
+  await using app = await createApp({ store, tasks: [notify], logger: false });
+  await using tx = await begin(store);
+  await notify.delay(note(1), { tx });
+  await tx.query("COMMIT");
+  await notify.delay(note(2));
+  expect(await storedLists(app)).toEqual([[1, 2]]);
+});
 
 test("a refused item of a transaction, or one from SQL, becomes a failed task", async () => {
   const store = newStoreIn(server().url);

@@ -287,7 +287,7 @@ async function agentOf(app: etask.App, use: Use): Promise<rpc.Agent> {
 const remote = rpc.rpcTask({ name: "remote", agent: "a", method: "remote" });
 
 const declaredDigest = () =>
-  etask.collected(etask.declareTask({ name: "digest" }), { key: String, wait: "1s" });
+  etask.collected(etask.declareTask<number>({ name: "digest" }), { key: String, wait: "1s" });
 
 /** Calls `use` with an object of the type. Any other type is the app's member of that name. */
 const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<void>>> = {
