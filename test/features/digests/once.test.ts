@@ -1,8 +1,7 @@
 /** An item is neither lost nor doubled. */
 import { expect, test, vi } from "vitest";
-import { defineTask, type EnqueuePartialError } from "../../../src/index.ts";
+import { defineEvent, defineTask, type EnqueuePartialError } from "../../../src/index.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
-import { requestOf } from "../../../src/task/define/enqueue-request.ts";
 import { putting } from "../../support/commit-holds.ts";
 import { losingAnswer } from "../../support/lost-answer.ts";
 import { troubledApp, writtenKeys } from "../../support/troubled-store.ts";
@@ -118,14 +117,17 @@ test.each([
   store.away = false;
 });
 
-test("a request that comes with a record of its own, or a request id, is added once", async () => {
+test("a repeated event, or a repeated request over HTTP, adds its item once", async () => {
   await using world = createWorld();
   const notify = digest();
   const app = await world.app([notify]);
-  const request = await requestOf(notify, note(1), app.host.payloadBytesMax, { tx: undefined });
-  for (const _ of range(2)) {
-    await app.host.enqueue({ once: "event", ...request });
-    await app.tasks.enqueueOnce("01ARZ3NDEKTSV4RRFFQ69G5FAV", "notify", note(2), {});
+  const commented = defineEvent("commented", (n: number, to) => {
+    to.start(notify, note(n));
+    to.start(notify, note(0), { id: "0" });
+  });
+  for (const n of [1, 1, 2]) {
+    await world.drive(commented.send(n, { id: String(n) }));
+    await app.tasks.enqueueOnce("01ARZ3NDEKTSV4RRFFQ69G5FAV", "notify", note(9), {});
   }
-  expect(await storedLists(app)).toEqual([[1, 2]]);
+  expect(await storedLists(app)).toEqual([[1, 0, 9, 2]]);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { createApp } from "../../../src/index.ts";
+import { createApp, defineEvent } from "../../../src/index.ts";
 import { digest, note, range, storedLists } from "../../features/digests/support.ts";
 import { KEY_A, KEY_B, withKeys } from "../../features/encryption/keys.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
@@ -32,15 +32,17 @@ test.each([{}, withKeys(KEY_A)])(
   },
 );
 
-test("a direct call comes after the item of a transaction, also without a worker", async () => {
+test("a direct call comes after the items of a transaction, without a worker", async () => {
   const store = newStoreIn(server().url);
   const notify = digest();
   await using app = await createApp({ store, tasks: [notify], logger: false });
   await using tx = await begin(store);
   await notify.delay(note(1), { tx });
+  const commented = defineEvent("commented", (n: number, to) => to.start(notify, note(n)));
+  for (const _ of range(2)) await commented.send(2, { tx, id: "2" });
   await tx.query("COMMIT");
-  await notify.delay(note(2));
-  expect(await storedLists(app)).toEqual([[1, 2]]);
+  await notify.delay(note(3));
+  expect(await storedLists(app)).toEqual([[1, 2, 3]]);
 });
 
 test("a refused item of a transaction, or one from SQL, becomes a failed task", async () => {
