@@ -151,6 +151,9 @@ export interface MissingTask {
   readonly applied: "no" | "unknown";
 }
 
+/** The codes of causes that a `resume()` would meet again. */
+const LASTING_REFUSALS = ["TAG_MISMATCH", "ID_TAKEN", "INVALID_OPTIONS", "PAYLOAD_TOO_LARGE"];
+
 /**
  * Some of many tasks were not accepted. `landed` and `missing` together are all of them, each in
  * the given order. `resume()` enqueues the missing ones under the same ids, so that none is created
@@ -174,9 +177,10 @@ export class EnqueuePartialError extends EtaskError {
   ) {
     const total = landed.length + missing.length;
     const why = messageOf(cause);
-    super(`${landed.length} of ${total} tasks were accepted; call resume() for the rest. ${why}`, {
-      cause,
-    });
+    const remedy = LASTING_REFUSALS.includes(Object(cause).code)
+      ? "correct the call that was refused, and enqueue those in missing again"
+      : "call resume() for the rest";
+    super(`${landed.length} of ${total} tasks were accepted; ${remedy}. ${why}`, { cause });
     this.landed = landed;
     this.missing = missing;
     this.resume = resume;

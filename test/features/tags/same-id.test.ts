@@ -83,3 +83,16 @@ test("tenants: a repeated call joins a loop, whose input has changed since", asy
   await world.drive((await poll.delay(1, { id: "poll", tags: ["host:a"] })).result());
   expect((await poll.delay(1, { id: "poll", tags: ["host:b"] })).created).toBe(false);
 });
+
+test("tenants: a list with a refused id does not advise to resume", async () => {
+  await using world = createWorld();
+  const render = defineRender();
+  await world.app([render]);
+  await delay(render, OF_ACME);
+  const ids = ["invoice-2", "invoice-1"];
+  const error = await render
+    .delayMany([{}, {}], () => ({ id: ids.shift() ?? "", tags: ["globex"] }))
+    .catch((thrown) => thrown);
+  expect(error).toMatchObject({ code: "ENQUEUE_PARTIAL", missing: [{ id: "invoice-1" }] });
+  expect(error.message).toMatch(/^1 of 2 tasks were accepted; correct the call that was refused/);
+});
