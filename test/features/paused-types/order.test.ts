@@ -92,20 +92,21 @@ test("a cancel frees its key beside more held keys than a worker caches", {
   await world.until(() => seen.length === 22_000);
 });
 
-test("after a resume, a worker helps one that has not seen it", async () => {
+// The task's id decides which of the workers owns it.
+test.each(numbers(4))("after a resume, a worker helps one that has not seen it: %i", async (id) => {
   await using world = createWorld();
   const { seen, define } = createStarts();
   const job = define("job");
   const { options, lag } = withLag();
   const [app, slow] = [await world.app([job]), await world.app([job], options)];
   await app.types.pause("job");
-  await world.drive(job.delayMany(numbers(20)));
+  await world.drive(job.delay(1, { id: `task-${id}` }));
   for (const each of [app, slow]) await world.drive(each.createWorker({ idle: false }).start());
   await world.clock.advance(60_000);
   using _ = lag();
   await app.types.resume("job");
   await world.clock.advance(2_000);
-  expect(seen).toHaveLength(20);
+  expect(seen).toEqual(["job 1"]);
 });
 
 test.each([
