@@ -165,9 +165,9 @@ test("a paused task in a strict queue preempts no idle task", async () => {
     name: "idle",
     when: "idle",
     preempt: true,
-    run: (_: undefined, ctx) => {
+    async run(_: undefined, ctx) {
       starts += 1;
-      return starts === 1 && world.clock.sleep(10_000, ctx.signal);
+      if (starts === 1) await world.clock.sleep(10_000, ctx.signal);
     },
   });
   const app = await world.app([held, idle]);
