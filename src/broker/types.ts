@@ -170,7 +170,7 @@ export class Types {
         writes: [put(PAUSED_TYPES_KEY, encodeRecord({ types }))],
         witness: PAUSED_TYPES_KEY,
       };
-      const revision = await commitOnce(this.#store, part, read.revision, "etask status");
+      const revision = await commitOnce(this.#store, part, read.revision, "etask types list");
       return revision === undefined ? AGAIN : { name, revision, changed: true };
     };
     const busy = "The pauses of task types kept changing. Try again.";
