@@ -1,7 +1,9 @@
 /** Records the calls of a task's handler, and the steps that it requests. */
+
 import { onAbort } from "../../src/base/async/aborted.ts";
 import type { BatchCollector, BatchContextField } from "../../src/task/define/batch.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
+import { BATCH, CALLS_AGENT } from "../../src/task/define/internal-members.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../src/task/define/outcome.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Call, Journal, Run, RunEnd, Step, Task, Work } from "../promises/journal.ts";
@@ -23,7 +25,7 @@ interface Recording {
 /** Records each call of a handler, unless a restore loses its take. */
 export function recordHandler(witness: Witness, task: BaseTask): void {
   const { recorder, process } = witness;
-  if (task.callsAgent) {
+  if (CALLS_AGENT in task) {
     recorder.journal.agentTypes.add(task.name);
     return;
   }
@@ -42,7 +44,7 @@ export function recordHandler(witness: Witness, task: BaseTask): void {
         { ...task, ...callerOf(recorder.journal, phase.task)?.options },
         input,
       ),
-      isBatched: task.batch !== undefined,
+      isBatched: BATCH in task,
       steps: [],
     };
     phase.runs.push(run);

@@ -14,6 +14,7 @@ import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { Codec } from "../../src/task/codec/codec.ts";
+import { CALLS_AGENT } from "../../src/task/define/internal-members.ts";
 import type { LimitsOption } from "../../src/task/define/limit-options.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
@@ -131,7 +132,7 @@ function witnessOf(network: Network, life: Process, role: Role, tasks: readonly 
       slots: Number(concurrency),
       leaseMs: msOf(leaseTtl) ?? 0,
       queues: [...queues],
-      types: tasks.filter(({ callsAgent }) => !callsAgent).map(({ name }) => name),
+      types: tasks.filter((task) => !(CALLS_AGENT in task)).map(({ name }) => name),
     }),
     span: () => life.link?.span() ?? (() => true),
     isLost: (revision) => life.link?.isLost(revision) === true,

@@ -3,7 +3,7 @@
  * tasks in it are its "parts".
  *
  * All canvases share one task name, so workers need no definition of them. When a canvas is
- * enqueued, `wrap` stores its "plan", a JSON description of the combination, together with the
+ * enqueued, `WRAP` stores its "plan", a JSON description of the combination, together with the
  * input. Any worker can then execute that plan as a workflow (see `plan.ts`).
  */
 
@@ -19,6 +19,7 @@ import {
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
+import { CANVAS_PARTS, CLAIM_SCOPE, WRAP } from "../task/define/internal-members.ts";
 import { resolveStoredRetry, type StoredRetryOptions } from "../task/define/retry-policy.ts";
 import { BaseTask, type RegisteredTask } from "../task/define/task.ts";
 import {
@@ -45,14 +46,17 @@ export interface Canvas {
 export class CanvasTask<In, Out> extends BaseTask<In, Out> {
   readonly name: string = CANVAS;
   override readonly input: StandardSchemaV1 | undefined;
-  readonly canvasParts: readonly RegisteredTask[];
   readonly #canvas: Canvas;
 
   constructor(canvas: Canvas) {
     super();
     this.#canvas = canvas;
     this.input = canvas.input;
-    this.canvasParts = canvas.parts;
+    Object.assign(this, {
+      [CANVAS_PARTS]: canvas.parts,
+      [CLAIM_SCOPE]: () => this.#claimScope(),
+      [WRAP]: (input: unknown, options?: DelayOptions) => this.#wrap(input, options),
+    });
     // The canvas is enqueued through the app that its parts belong to.
     bindToSources(this, canvas.parts);
   }
@@ -61,12 +65,12 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
    * Separates the `unique`, `throttle` and `debounce` keys of different canvases. They all share a
    * task name, so a hash of the plan tells them apart.
    */
-  get claimScope(): string {
+  #claimScope(): string {
     return hash(planIdentityText(this.#canvas.plan({}))).toString(36);
   }
 
   /** The stored input: the plan together with the actual input. */
-  wrap(input: unknown, options: DelayOptions = {}): CanvasInput {
+  #wrap(input: unknown, options: DelayOptions = {}): CanvasInput {
     const plan = this.#canvas.plan(inheritedOptionsOf(options, this));
     return canvasInput(plan, input, options);
   }

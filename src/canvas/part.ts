@@ -15,6 +15,7 @@ import {
   TASK_OPTIONS,
   type TaskOptions,
 } from "../task/define/enqueue-options.ts";
+import { AGENT_OF, BIND, CALLS_AGENT } from "../task/define/internal-members.ts";
 import { hasBudget, type LimitsOption, limitsFollowInput } from "../task/define/limit-options.ts";
 import { withAttempts } from "../task/define/retry-policy.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
@@ -154,14 +155,14 @@ export function planIdentityText(plan: unknown): string {
  * its definition, if this worker has that.
  */
 export function stepOf(plan: TaskPlan, definition: RegisteredTask | undefined): BaseTask {
-  const step: Record<string, unknown> = {
+  const step: Record<PropertyKey, unknown> = {
     name: plan.task,
     input: definition?.input,
-    agentOf: definition?.agentOf,
+    [AGENT_OF]: definition?.[AGENT_OF],
     // Only a task that calls an agent may have `whileDrained`, so that option implies it.
-    callsAgent: definition ? definition.callsAgent : plan.whileDrained,
+    [CALLS_AGENT]: definition ? definition[CALLS_AGENT] : plan.whileDrained,
     run: notRunnable,
-    bind: notRunnable,
+    [BIND]: notRunnable,
   };
   // A plain loop, because this runs for every part each time a canvas is replayed.
   for (const option of TASK_OPTIONS as (keyof TaskOptions)[]) {

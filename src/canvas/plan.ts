@@ -8,9 +8,11 @@
  * Every worker has the built-in `PlanWorkflow`, whose handler calls `executePlan`. That walks the
  * plan, and calls `ctx.run` for a task, `ctx.all` for a group, and `ctx.map` for `each`.
  */
+
 import { CANVAS, kindOf, standInOf } from "../base/values/canvas-names.ts";
 import type { TaskContext } from "../task/define/context.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
+import { WRAP } from "../task/define/internal-members.ts";
 import type { Registry } from "../task/define/registry.ts";
 import { warnOfClaimedPart } from "../task/define/step-claims.ts";
 import type { RunOptions } from "../task/define/steps.ts";
@@ -61,18 +63,18 @@ type Steps = Pick<TaskContext, "run" | "map" | "all">;
 
 /**
  * The plan of a task: that of a canvas, or just the task. Options in `inherited` hold for the parts
- * that have none of their own. A canvas's `wrap` builds its stored input, which has the plan.
+ * that have none of their own. A canvas's `WRAP` builds its stored input, which has the plan.
  */
 export function planOf(task: RegisteredTask, inherited: InheritedOptions = {}): Plan {
   if (!isCanvas(task)) return taskPlan(task, inherited);
-  return (task.wrap(undefined, inheritedOptionsOf(task, inherited)) as CanvasInput).plan;
+  return (task[WRAP](undefined, inheritedOptionsOf(task, inherited)) as CanvasInput).plan;
 }
 
 /** Whether a task is a canvas, also one of another copy of the package. */
 export function isCanvas(
   task: RegisteredTask,
-): task is RegisteredTask & Required<Pick<RegisteredTask, "wrap">> {
-  return task.name === CANVAS && task.wrap !== undefined;
+): task is RegisteredTask & Required<Pick<RegisteredTask, typeof WRAP>> {
+  return task.name === CANVAS && task[WRAP] !== undefined;
 }
 
 /** Number of single tasks in a plan, and number of lists of tasks. */
@@ -185,15 +187,13 @@ async function executeEach(
 
 /** A task that executes always the same plan. */
 function workflowOf(plan: Plan, find: Find): BaseTask {
-  const task = new PlanWorkflow(find);
-  task.wrap = (input, options) => canvasInput(plan, input, options);
-  return task;
+  const wrap = (input: unknown, options?: DelayOptions) => canvasInput(plan, input, options);
+  return Object.assign(new PlanWorkflow(find), { [WRAP]: wrap });
 }
 
 /** Runs every canvas. */
 class PlanWorkflow extends BaseTask {
   readonly name: string = CANVAS;
-  wrap?: (input: unknown, options?: DelayOptions) => unknown;
   readonly #find: Find;
 
   constructor(find: Find) {

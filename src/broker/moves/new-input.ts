@@ -20,6 +20,7 @@ import { claimOf, resolveClaim } from "../../task/define/claim.ts";
 import { asList, inputSchemaOf, itemsIn } from "../../task/define/collecting.ts";
 import { WORKER_ADDED_OPTIONS } from "../../task/define/enqueue-options.ts";
 import { parseWith } from "../../task/define/input.ts";
+import { AGENT_OF } from "../../task/define/internal-members.ts";
 import {
   declaredLimits,
   resolveLimits,
@@ -64,7 +65,7 @@ export async function resolveNewInput(
   if (isSameInput || runsCanvas(name)) return { value };
   const staleOption = spec.collected ? undefined : staleClaim(spec, definition, checked);
   if (staleOption) warnOfOption(name, staleOption, action);
-  const agent = definition?.agentOf?.(checked as never);
+  const agent = definition?.[AGENT_OF]?.(checked as never);
   if (!definition || keepsLimits(spec))
     return { ...(await inputByName(store, spec, value)), agent };
   const declared = declaredLimits(name, definition.limit).map((limit) => limit.name);

@@ -12,7 +12,12 @@
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
-import { type BaseTask, defineTask } from "../../task/define/task-kind.ts";
+import {
+  type BaseTask,
+  defineTask,
+  ONLY_RUNS_PROGRAM,
+  PROGRAM_STOP,
+} from "../../task/define/task-kind.ts";
 import {
   type CommandOutput,
   type CommandResult,
@@ -64,8 +69,8 @@ export function commandTask<Parsed, In>(
   const { killGraceMs, zeroMeansDone } = resolved;
   // Internal hints for the worker, such as how long to wait for a stopped attempt to end.
   return Object.assign(task, {
-    programStop: { stopsWithinMs: killGraceMs + CLEAN_UP_MS, zeroMeansDone },
-    onlyRunsProgram: true,
+    [PROGRAM_STOP]: { stopsWithinMs: killGraceMs + CLEAN_UP_MS, zeroMeansDone },
+    [ONLY_RUNS_PROGRAM]: true,
   });
 }
 

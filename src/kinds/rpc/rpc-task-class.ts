@@ -5,9 +5,17 @@
  * and workers must know before the handler runs that a task calls an agent, and which one: to keep
  * a node's tasks in order, to lend no permits, and to tell when an `atMostOnce` task has begun.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
-import { BaseTask, type Directive, type TaskContext } from "../../task/define/task-kind.ts";
+import {
+  AGENT_OF,
+  BaseTask,
+  CALLS_AGENT,
+  type Directive,
+  type RegisteredTask,
+  type TaskContext,
+} from "../../task/define/task-kind.ts";
 import { type RpcTaskOptions, rpcTask } from "./rpc-task.ts";
 
 /** What the constructor of {@link RpcTask} takes: the options that describe the call. */
@@ -45,9 +53,9 @@ export abstract class RpcTask<
     this.#call = rpcTask({ ...options, name: "call" });
     const agentOf = (input: never) => {
       this.#refuseCallMembers();
-      return this.#call.agentOf?.(input);
+      return (this.#call as RegisteredTask)[AGENT_OF]?.(input);
     };
-    Object.assign(this, { callsAgent: true, agentOf });
+    Object.assign(this, { [CALLS_AGENT]: true, [AGENT_OF]: agentOf });
   }
 
   /**

@@ -1,7 +1,9 @@
 /** Validates the options of `batched()`, which runs many tasks in one call of their handler. */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
+import { BATCH } from "./internal-members.ts";
 import { resolveIsolate } from "./isolate.ts";
 import type { TaskOptions } from "./task-options.ts";
 
@@ -34,9 +36,9 @@ export function resolveBatch(given: BatchOptions): BatchLimits {
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for a task that is batched and isolated. */
 export function refuseIsolatedBatch(
-  task: TaskOptions & { readonly name: string; readonly batch?: BatchLimits },
+  task: TaskOptions & { readonly name: string; readonly [BATCH]?: BatchLimits },
 ): void {
-  const { name, batch, isolate } = task;
+  const { name, isolate, [BATCH]: batch } = task;
   if (batch === undefined || resolveIsolate(isolate) === undefined) return;
   throw new InvalidOptionsError(
     `Task ${name} is batched, so it cannot be isolated: a runner handles one task at a time. ` +

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { type BatchContext, batched } from "./batch.ts";
 import type { TaskContext } from "./context.ts";
+import { BATCH } from "./internal-members.ts";
 import { defineTask } from "./task.ts";
 
 const echo = (rows: number[]) => rows;
@@ -36,7 +37,7 @@ test("batched: what is isolated cannot be batched, however that comes about", ()
   );
   const row = batched({ name: "row" }, { size: 2 }, echo);
   expect(() => row.derive({ isolate: "process" })).toThrow(message);
-  expect(row.derive({ isolate: "inline" }).batch).toEqual({ size: 2, waitMs: 100 });
+  expect(Reflect.get(row.derive({ isolate: "inline" }), BATCH)).toEqual({ size: 2, waitMs: 100 });
 });
 
 test("batched: run() outside of a worker is a batch of one", async () => {

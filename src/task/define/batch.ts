@@ -12,6 +12,7 @@
  * So whatever wraps a handler (`derive`, `mapError`, middleware, input validation) applies to each
  * task. Without a collector, as in a test that calls `run` directly, the batch has only that task.
  */
+
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -22,6 +23,7 @@ import { FinalError } from "../failure.ts";
 import { type BatchOptions, refuseIsolatedBatch, resolveBatch } from "./batch-limits.ts";
 import { checkCollecting } from "./collecting.ts";
 import type { TaskContext } from "./context.ts";
+import { BATCH } from "./internal-members.ts";
 import type { Directive } from "./outcome.ts";
 import { StepMisusedError, type TaskSteps } from "./steps.ts";
 import { BaseTask, defineTask, type TaskDefinition } from "./task.ts";
@@ -218,7 +220,7 @@ export function batched(
     given instanceof BaseTask
       ? given.derive({ run: (_replaced, input: unknown, context) => run(input, context) })
       : defineTask(withRun(given, run));
-  Object.assign(task, { batch });
+  Object.assign(task, { [BATCH]: batch });
   refuseIsolatedBatch(task);
   checkCollecting(task);
   return task;

@@ -1,4 +1,5 @@
 /** Implements `collected()`, which defines a task whose calls with one key are stored as a list. */
+
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -9,6 +10,7 @@ import type { TaskContext } from "./context.ts";
 import type { TaskDeclaration } from "./declaration.ts";
 import type { FailedTask } from "./failed-task.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
+import { IS_DECLARATION } from "./internal-members.ts";
 import {
   BaseTask,
   defineTask,
@@ -152,7 +154,7 @@ function defined(definition: object, handler: unknown): BaseTask {
 
 /** The declaration is changed, not copied: a second one of its name would not collect. */
 function declared(task: BaseTask, handler: unknown): BaseTask {
-  if (task.isDeclaration && handler === undefined && !isListed(task)) return task;
+  if (IS_DECLARATION in task && handler === undefined && !isListed(task)) return task;
   throw new InvalidOptionsError(
     `collected() cannot change the existing task ${task.name}. Write collected({ name }, options, ` +
       "handler), or collected(declareTask({ name }), options) and then implement({ run }).",

@@ -16,6 +16,7 @@ import { isKeyText, KEY_TEXT_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
 import { INDEX_LAYOUT, type LayoutNeed } from "../records/meta.ts";
 import type { ResolvedClaim } from "./claim.ts";
 import { valueFor } from "./input-function.ts";
+import { BATCH } from "./internal-members.ts";
 import type { DelayOptions, TaskOptions } from "./task-options.ts";
 
 /** Where a task keeps its {@link Collecting}. Registered, so that all copies of etask agree. */
@@ -39,7 +40,7 @@ export interface Collecting {
 interface Definition extends TaskOptions {
   readonly name: string;
   readonly input?: StandardSchemaV1 | undefined;
-  readonly batch?: unknown;
+  readonly [BATCH]?: unknown;
 }
 
 /** How a task collects its items; `undefined` for any other task. */
@@ -61,7 +62,7 @@ export function checkCollecting(task: Definition): void {
     new InvalidOptionsError(`Task ${task.name} collects items, so ${why}.`);
   const claim = CLAIM_KINDS.find((kind) => task[kind] !== undefined);
   if (claim) throw refusal(`it cannot have ${claim}. To drop repeats, give each item an id`);
-  if (task.batch) throw refusal("it cannot be batched. Use one of collected() and batched()");
+  if (task[BATCH]) throw refusal("it cannot be batched. Use one of collected() and batched()");
   if ([task.limit || []].flat().some(({ cost }) => typeof cost === "function")) {
     throw refusal("limit.cost cannot depend on an item. Give the cost of a list as a number");
   }

@@ -12,8 +12,11 @@ import { firstFew } from "../../base/text/first-few.ts";
 import { CANVAS } from "../../base/values/canvas-names.ts";
 import { shown } from "../../base/values/options.ts";
 import { hookNameOf, taskNameOfHook } from "../keys/hook-names.ts";
+import { bindTask } from "./bindings.ts";
 import { adviceForClass } from "./class-members.ts";
+import type { Enqueuer } from "./enqueuer.ts";
 import { hookTaskOf } from "./hook-task.ts";
+import { BIND, DECLARATION, IS_DECLARATION } from "./internal-members.ts";
 import { type RegisteredTask, requireValidTask } from "./task.ts";
 import { markKnownToWorkers } from "./variant.ts";
 
@@ -78,7 +81,7 @@ export class Registry {
    */
   get runnable(): RunnableTasks {
     const registry = this;
-    const implemented = new Set(this.names.filter((name) => !this.get(name).isDeclaration));
+    const implemented = new Set(this.names.filter((name) => !this.get(name)[IS_DECLARATION]));
     const canvases = [...this.#canvases];
     const find = (name: string): RegisteredTask | undefined => {
       if (implemented.has(name)) return registry.find(name);
@@ -114,13 +117,13 @@ export class Registry {
   replace(task: RegisteredTask): boolean {
     const before = this.#tasks.get(task.name);
     if (!before) return false;
-    if (before.isDeclaration === task.isDeclaration) this.#tasks.set(task.name, task);
+    if (before[IS_DECLARATION] === task[IS_DECLARATION]) this.#tasks.set(task.name, task);
     markKnownToWorkers(task);
     return true;
   }
 
   #add(task: RegisteredTask): void {
-    if (typeof task !== "object" || typeof task?.run !== "function" || !task.bind) {
+    if (typeof task !== "object" || typeof task?.run !== "function" || !task[BIND]) {
       throw new InvalidOptionsError(
         "tasks must contain tasks created with defineTask, or instances of classes that extend " +
           `BaseTask; got ${shown(task)}.${adviceForClass(task)}`,
@@ -142,9 +145,14 @@ export class Registry {
   }
 }
 
+/** Connects a task, of any copy of etask, to an app. Returns a function that disconnects it. */
+export function bindListed(task: RegisteredTask, app: Enqueuer): () => void {
+  return (task[BIND] ?? bindTask)(task, app);
+}
+
 function duplicateError(task: RegisteredTask, namesake: RegisteredTask): TaskDuplicateError {
   return new TaskDuplicateError(
-    namesake.isDeclaration !== task.isDeclaration
+    namesake[IS_DECLARATION] !== task[IS_DECLARATION]
       ? `Task ${task.name} has a declaration, and a definition that was not made from it. ` +
           "Create the definition with the declaration's implement({ run })."
       : `Two tasks are named ${task.name}; task names must be unique. Rename one of them. A task ` +
@@ -153,6 +161,7 @@ function duplicateError(task: RegisteredTask, namesake: RegisteredTask): TaskDup
 }
 
 /** The declarations from which a task was made, the nearest first. */
-function declarationsOf({ declaration }: RegisteredTask): readonly RegisteredTask[] {
+function declarationsOf(task: RegisteredTask): readonly RegisteredTask[] {
+  const declaration = task[DECLARATION];
   return declaration ? [declaration, ...declarationsOf(declaration)] : [];
 }

@@ -1,4 +1,5 @@
 import type { TaskContext } from "./context.ts";
+import { BATCH } from "./internal-members.ts";
 import { isRetryAt, isSnooze } from "./outcome.ts";
 import type { RegisteredTask } from "./task.ts";
 
@@ -7,7 +8,7 @@ import type { RegisteredTask } from "./task.ts";
  * also postpone the tasks whose work is done.
  */
 function countsAsReturned(task: RegisteredTask, thrown: unknown): boolean {
-  return !task.batch && (isSnooze(thrown) || isRetryAt(thrown));
+  return !task[BATCH] && (isSnooze(thrown) || isRetryAt(thrown));
 }
 
 /** Returns what a handler has thrown if that counts as returned, and otherwise throws it again. */

@@ -2,16 +2,17 @@
  * `unique`, `throttle` and `debounce` cannot apply to a child task or to a part of a canvas, since
  * each gets a task of its own. So its caller must turn them off, with `unique: false`.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import type { ClaimOptions } from "./claim.ts";
+import { CANVAS_PARTS } from "./internal-members.ts";
 
 /** What these checks need of a task. */
 export interface ClaimingTask extends ClaimOptions {
   readonly name: string;
-  /** Set for a canvas. */
-  readonly canvasParts?: readonly ClaimingTask[] | undefined;
+  readonly [CANVAS_PARTS]?: readonly ClaimingTask[] | undefined;
 }
 
 /** Why a task cannot be a child, with the remedies; `undefined` if it can. */
@@ -50,8 +51,8 @@ function partText({ name }: ClaimingTask, kind: string): string {
   );
 }
 
-function claimTextOfParts({ canvasParts = [] }: ClaimingTask): string | undefined {
-  for (const part of canvasParts) {
+function claimTextOfParts(task: ClaimingTask): string | undefined {
+  for (const part of task[CANVAS_PARTS] ?? []) {
     const kind = claimKindOf(part);
     const text = kind === undefined ? claimTextOfParts(part) : partText(part, kind);
     if (text !== undefined) return text;

@@ -13,6 +13,7 @@ import type { LimitRecord } from "../records/limit-record.ts";
 import { type Tagged, tagsFollowInput, tagsOfDefinition } from "../tags.ts";
 import { inputSchemaOf } from "./collecting.ts";
 import { parseWith } from "./input.ts";
+import { AGENT_OF, WRAP } from "./internal-members.ts";
 import { limitsFollowInput, resolveLimits } from "./limit-options.ts";
 import type { RegisteredTask } from "./task.ts";
 
@@ -47,10 +48,16 @@ export function takeInput(
 ): TakenInput | (() => Promise<TakenInput>) {
   const { name, input: schema, limit } = task;
   // Inputs for agents are limited to 1 MiB, even if the app allows larger payloads.
-  const sizeRule = task.agentOf && "agents";
+  const sizeRule = task[AGENT_OF] && "agents";
   const build = (value: unknown, parsedInput: unknown): TakenInput => {
-    const input = passedInputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at, sizeRule);
-    const agent = task.agentOf?.(parsedInput as never);
+    const input = passedInputOf(
+      task[WRAP] ? task[WRAP](value) : value,
+      bytesMax,
+      name,
+      at,
+      sizeRule,
+    );
+    const agent = task[AGENT_OF]?.(parsedInput as never);
     const withTags = tagsFollowInput(task.tags)
       ? { input, tagged: tagsOfDefinition(task, parsedInput) }
       : { input };
@@ -87,7 +94,7 @@ export function takeChunk(
   bytesMax: BytesMax,
   at = "",
 ): TakenInput {
-  const inputs = task.wrap ? given.map((one) => task.wrap?.(one)) : given;
+  const inputs = task[WRAP] ? given.map((one) => task[WRAP]?.(one)) : given;
   const input = passedInputOf(inputs, bytesMax, task.name, at, "chunks");
   if (!inputs.includes(undefined)) return { input };
   return { input, absent: [...inputs.keys()].filter((index) => inputs[index] === undefined) };

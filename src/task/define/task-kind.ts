@@ -5,6 +5,7 @@ export { asWorkerTrouble } from "../attempts/worker-trouble.ts";
 export type { AgentCalls, HttpContextFields, RpcContextFields, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";
+export { AGENT_OF, CALLS_AGENT, ONLY_RUNS_PROGRAM, PROGRAM_STOP } from "./internal-members.ts";
 export {
   type AgentWait,
   type Directive,
@@ -15,4 +16,10 @@ export {
   snooze,
 } from "./outcome.ts";
 export { type PutOffCallsField, putOffCallsIn, putOffCallsOf } from "./put-off-calls.ts";
-export { BaseTask, defineTask, type Handler, type TaskDefinition } from "./task.ts";
+export {
+  BaseTask,
+  defineTask,
+  type Handler,
+  type RegisteredTask,
+  type TaskDefinition,
+} from "./task.ts";

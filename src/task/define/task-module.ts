@@ -4,10 +4,12 @@
  * TypeScript is compiled while it is loaded, without type checks. Node removes types by itself, but
  * enums, decorators and the paths of a tsconfig.json need a compiler.
  */
+
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { appDefinitionOf } from "./app-definition.ts";
 import { registerCompiler } from "./compiler.ts";
+import { BIND, IS_DECLARATION } from "./internal-members.ts";
 import { allowServerOnly, isInNextProject } from "./server-only.ts";
 import type { RegisteredTask } from "./task.ts";
 
@@ -43,12 +45,12 @@ export function exportedTask(
   return Object.values(exports)
     .flatMap((value) => appDefinitionOf(value)?.tasks ?? value)
     .filter(isTask)
-    .find((task) => task.name === name && !task.isDeclaration);
+    .find((task) => task.name === name && !task[IS_DECLARATION]);
 }
 
 /** Checks a task's shape, not its class: the module may have loaded another copy of etask. */
 export function isTask(value: unknown): value is RegisteredTask {
   if (value === null || typeof value !== "object") return false;
-  const { name, run, bind } = value as Partial<RegisteredTask>;
+  const { name, run, [BIND]: bind } = value as Partial<RegisteredTask>;
   return typeof name === "string" && typeof run === "function" && typeof bind === "function";
 }

@@ -4,7 +4,7 @@ import { FinalError } from "../failure.ts";
 import type { TaskContext } from "./context.ts";
 import type { EnqueueRequest, Enqueuer } from "./enqueuer.ts";
 import type { TaskHandle } from "./handle.ts";
-import { Registry } from "./registry.ts";
+import { bindListed, Registry } from "./registry.ts";
 import { runTask } from "./run-task.ts";
 import { BaseTask, defineTask } from "./task.ts";
 
@@ -54,7 +54,7 @@ class Reboot extends BaseTask<{ node: string }, boolean> {
 test("task: it is enqueued under its name with its options and the caller's", async () => {
   const task = format();
   const enqueuer = createNotingEnqueuer();
-  task.bind(enqueuer);
+  bindListed(task, enqueuer);
   await task.delay({ device: "sdb" }, { priority: 9 });
   expect(enqueuer.requests).toMatchObject([
     {
@@ -68,7 +68,7 @@ test("task: it is enqueued under its name with its options and the caller's", as
 test("task: a class is a task too", async () => {
   const task = new Reboot();
   const enqueuer = createNotingEnqueuer();
-  task.bind(enqueuer);
+  bindListed(task, enqueuer);
   await task.delay({ node: "n7" });
   expect(enqueuer.requests).toMatchObject([
     { name: "node.reboot", options: { settings: { priority: 9 } } },
@@ -78,7 +78,7 @@ test("task: a class is a task too", async () => {
 test("task: options of many tasks may depend on input and index", async () => {
   const task = new Reboot();
   const enqueuer = createNotingEnqueuer();
-  task.bind(enqueuer);
+  bindListed(task, enqueuer);
   const inputs = ["a", "b"].map((node) => ({ node }));
   await task.delayMany(inputs, ({ node }, index) => ({ id: `${node}-${index}` }));
   expect(enqueuer.requests.map(({ options }) => options.id)).toEqual(["a-0", "b-1"]);
@@ -87,7 +87,7 @@ test("task: options of many tasks may depend on input and index", async () => {
 test("task: a bad input anywhere in a list is named, and nothing is enqueued", async () => {
   const task = format();
   const enqueuer = createNotingEnqueuer();
-  task.bind(enqueuer);
+  bindListed(task, enqueuer);
   const inputs = [{ device: "a" }, { device: 7 as unknown as string }];
   await expect(task.delayMany(inputs)).rejects.toThrow(
     refused("INVALID_INPUT", "input[1] of disk.format does not match its schema: device:"),
@@ -103,8 +103,8 @@ test("task: it belongs to the newest app that is open", async () => {
   const task = format();
   const [older, newer] = [createNotingEnqueuer(), createNotingEnqueuer()];
   await expect(task.delay({ device: "a" })).rejects.toThrow(refused("TASK_UNBOUND"));
-  const unbindOlder = task.bind(older);
-  const unbindNewer = task.bind(newer);
+  const unbindOlder = bindListed(task, older);
+  const unbindNewer = bindListed(task, newer);
   await task.delay({ device: "a" });
   unbindNewer();
   unbindNewer();
@@ -203,7 +203,7 @@ test("derive: handles get the methods of all that a task is derived from", async
   const certified = format()
     .derive({ name: "a", methods: (handle) => ({ certificate: () => `of ${handle.id}` }) })
     .derive({ name: "b", methods: () => ({ twice: (n: number) => n * 2 }) });
-  certified.bind(createNotingEnqueuer());
+  bindListed(certified, createNotingEnqueuer());
   const handle = await certified.delay({ device: "sdb" });
   expect(handle.certificate()).toBe("of b");
   expect(handle.twice(4)).toBe(8);
@@ -226,7 +226,7 @@ test("derive: a class may map errors and equip its handles as well", async () =>
     }
   }
   const ping = new Ping();
-  ping.bind(createNotingEnqueuer());
+  bindListed(ping, createNotingEnqueuer());
   expect((await ping.delay("x")).shout()).toBe("PING");
   await expect(runTask(ping, "x", contextOf())).rejects.toThrow("mapped");
 });
@@ -241,7 +241,7 @@ test("derive: nonsense is refused by name", async () => {
   expect(derive({ methods: {} })).toThrow(refused("INVALID_OPTIONS", "methods"));
   expect(derive({ priority: 10 })).toThrow(refused("INVALID_OPTIONS", "priority"));
   const clash = base.derive({ methods: () => ({ id: () => 1 }) });
-  clash.bind(createNotingEnqueuer());
+  bindListed(clash, createNotingEnqueuer());
   await expect(clash.delay({ device: "sdb" })).rejects.toThrow(
     refused("INVALID_OPTIONS", "already exists on every handle"),
   );

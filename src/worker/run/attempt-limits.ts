@@ -10,6 +10,7 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
+import { PROGRAM_STOP } from "../../task/define/internal-members.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -37,7 +38,7 @@ export function startTimeLimits(run: AttemptRun, deps: VerdictDeps): void {
       const verdict = timeoutVerdict(verdictInput(run, deps), message);
       // A command's program takes time to stop, and may yet finish. Delay a retry, so that it does
       // not run beside that program. An isolated handler (`run.kill`) is killed instead.
-      const waitMs = verdict.kind === "retry" && !run.kill && task?.programStop?.stopsWithinMs;
+      const waitMs = verdict.kind === "retry" && !run.kill && task?.[PROGRAM_STOP]?.stopsWithinMs;
       if (waitMs) run.after(waitMs, () => run.endWith(verdict));
       else run.endWith(verdict);
     });

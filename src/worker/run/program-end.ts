@@ -7,10 +7,12 @@
  * `keepLateEnd` then adds the exit to the task afterwards, or the result if the program has
  * succeeded after all.
  */
+
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { lateExitPart } from "../../broker/moves/late-exit.ts";
 import { type Part, put } from "../../store/part.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
+import { CALLS_AGENT, PROGRAM_STOP } from "../../task/define/internal-members.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";
 import { attemptKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
@@ -26,7 +28,7 @@ const TIMEOUT_MS = 30_000;
 
 /** Notes the exit of a stopped program, if that is what the handler has thrown. */
 export function noteExit(run: AttemptRun, thrown: unknown): void {
-  const mayRunProgram = run.task?.callsAgent || run.task?.programStop;
+  const mayRunProgram = run.task?.[CALLS_AGENT] || run.task?.[PROGRAM_STOP];
   if (mayRunProgram) run.exit = exitIn(failureOf(thrown));
 }
 
@@ -41,7 +43,7 @@ export function withProgramExit({ exit }: AttemptRun, outcome: Outcome): Outcome
 export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promise<void> {
   const { exit, handlerOutcome: outcome, task } = run;
   // Only a local program's result is stored here. An agent stores the result of its method itself.
-  const hasResult = outcome?.kind === "succeeded" && task?.programStop !== undefined;
+  const hasResult = outcome?.kind === "succeeded" && task?.[PROGRAM_STOP] !== undefined;
   if (!exit && !hasResult) return;
   // The worker may have stopped meanwhile, which ends `deps.store` and aborts `deps.giveUp`. So use
   // the store that outlasts it, and a timeout of our own.

@@ -8,6 +8,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { isWorkerTrouble } from "../../task/attempts/worker-trouble.ts";
+import { ONLY_RUNS_PROGRAM } from "../../task/define/internal-members.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { failureOf } from "../../task/failure.ts";
 import { pauseDelayMs } from "../../task/steps/paused.ts";
@@ -24,7 +25,7 @@ export function snoozeIfWorkerTrouble(
   if (!isWorkerTrouble(thrown)) return undefined;
   // Only a plain command task or an isolated task is known to have done nothing yet. A user's
   // handler that wraps a command may have had effects before it got the error.
-  if (!task?.onlyRunsProgram && !resolveIsolate(task?.isolate)) return undefined;
+  if (!task?.[ONLY_RUNS_PROGRAM] && !resolveIsolate(task?.isolate)) return undefined;
   const delayMs = pauseDelayMs(attempt.state, runtime, BACKOFF_MS_MAX);
   // A whole backlog may be paused in this way and would block newer tasks, so each goes last.
   return { kind: "snoozed", delayMs, pause: "worker", pausedBy: failureOf(thrown), goesLast: true };

@@ -17,6 +17,7 @@ import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { userLineIn } from "../../base/events/mistakes.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { ORIGIN, PROGRAM_STOP } from "../../task/define/internal-members.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -58,7 +59,7 @@ export async function endIsolated(run: AttemptRun, clock: Clock): Promise<void> 
  * requeued. That is 0 unless exit code 0 still means that the work is done.
  */
 export function resultWaitMs({ task }: AttemptRun): number {
-  return task?.programStop?.zeroMeansDone ? task.programStop.stopsWithinMs : 0;
+  return task?.[PROGRAM_STOP]?.zeroMeansDone ? task[PROGRAM_STOP].stopsWithinMs : 0;
 }
 
 /** Waits for the result of a command task, or else for a moment, to record its program's exit. */
@@ -72,7 +73,7 @@ function becomeZombie(run: AttemptRun, slot: SlotHandle, { worker, slots }: Zomb
   run.handlerDone.then(() => publish("etask:task:stale", { ...about, what: "late result" }));
   // A handler that several tasks of a batch share still works for the others, so it is no zombie.
   const isShared = run.batch && run.batch.size > 1;
-  const [why, origin] = [run.aborted ?? "timeout", userLineIn(run.task?.origin) ?? ""];
+  const [why, origin] = [run.aborted ?? "timeout", userLineIn(run.task?.[ORIGIN]) ?? ""];
   if (!isShared) publish("etask:task:zombie", { ...about, name: ready.name, why, origin });
   // `hang` keeps the slot occupied until the handler ends.
   if (isShared || slots.admitZombie(run.handlerDone)) slot.leave();

@@ -1,6 +1,7 @@
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
+import { BATCH } from "../../task/define/internal-members.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { idlePrefix, readyOrder } from "../../task/keys/ready-keys.ts";
 import { type EntryVersion, PickedEntries } from "./picked-entries.ts";
@@ -11,7 +12,7 @@ const SIZE_MAX = 512;
 
 /** The capacity for the windows of a worker: four times what its slots and batches can hold. */
 export function windowSize(concurrency: number, tasks: readonly RegisteredTask[]): number {
-  const largestBatch = tasks.reduce((most, { batch }) => Math.max(most, batch?.size ?? 1), 1);
+  const largestBatch = tasks.reduce((most, task) => Math.max(most, task[BATCH]?.size ?? 1), 1);
   return Math.min(SIZE_MAX, Math.max(SIZE_MIN, 4 * concurrency * largestBatch));
 }
 

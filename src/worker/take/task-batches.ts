@@ -7,8 +7,10 @@
  * (`when: "idle"`) are kinds of their own, so that their batch can be stopped and requeued as a
  * whole.
  */
+
 import type { Clock } from "../../base/time/clock.ts";
 import { isPreemptible, mustBeginInTime, type ReadyEntry } from "../../broker/moves/take.ts";
+import { BATCH } from "../../task/define/internal-members.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { MARGIN_MS_MAX } from "./limits/start-margins.ts";
 import { type BatchKind, type BatchSpace, SlotTally } from "./slot-tally.ts";
@@ -105,7 +107,7 @@ export class TaskBatches {
   }
 
   #kindOf({ record, position }: ReadyEntry): BatchKind | undefined {
-    const limits = this.#deps.tasks.find(record.name)?.batch;
+    const limits = this.#deps.tasks.find(record.name)?.[BATCH];
     if (!limits) return undefined;
     const { queue, idle = false } = position;
     const name = `${queue},${record.name},${idle},${idle && isPreemptible(record)}`;

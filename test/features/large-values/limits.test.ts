@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
+import { AGENT_OF } from "../../../src/task/define/internal-members.ts";
 
 const MIB = 1_048_576;
 const go = defineSignal<string>("go");
@@ -41,7 +42,7 @@ test.each([
 test("large: signals, callbacks and the inputs of agents stay at 1 MiB", async () => {
   const waits = defineTask({ name: "waits", run: (_: string) => {} });
   const calls = Object.assign(defineTask({ name: "calls", run: (_: string) => {} }), {
-    agentOf: () => "node-1",
+    [AGENT_OF]: () => "node-1",
   });
   const options = { store: "memory:", tasks: [waits, calls], payloadBytesMax: "8MiB" };
   await using app = await createApp({ ...options, logger: false });

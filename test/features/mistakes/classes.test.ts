@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { createApp, defineTask, BaseTask as Task } from "../../../src/index.ts";
 import { RpcTask as TypedRpcTask } from "../../../src/kinds/rpc/rpc-task-class.ts";
-import { TASK_OPTIONS } from "../../../src/task/define/option-table.ts";
 import { runHandler } from "../../../src/testing/run-handler.ts";
 import { noteMistakes } from "../../support/mistakes.ts";
 import { createWorld } from "../../support/world.ts";
@@ -162,10 +161,4 @@ test("classes: a class itself, or one without run, is refused with advice", asyn
 test("classes: runHandler refuses a definition that createApp refuses", async () => {
   const invalid = Object.assign(new Job(), { retry: 3 }) as never;
   await expect(runHandler(invalid)).rejects.toThrow("attempts: 3");
-});
-
-test("classes: the check knows every field of BaseTask that is no option", () => {
-  expect(Object.keys(new Job()).filter((name) => !TASK_OPTIONS.includes(name))).toEqual(
-    "input batch isDeclaration declaration callsAgent agentOf origin name".split(" "),
-  );
 });

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { userLineIn, warnOfMistake } from "../../../src/base/events/mistakes.ts";
 import { defineTask } from "../../../src/index.ts";
+import { ORIGIN } from "../../../src/task/define/internal-members.ts";
 import { noteMistakes } from "../../support/mistakes.ts";
 
 test("mistakes: each place is reported once", () => {
@@ -11,7 +12,7 @@ test("mistakes: each place is reported once", () => {
 });
 
 test("mistakes: the user's line is the first outside of etask, Node and libraries", () => {
-  const { origin } = defineTask({ name: "t", run() {} });
+  const origin = Reflect.get(defineTask({ name: "t", run() {} }), ORIGIN);
   expect(userLineIn(origin)).toMatch(/warnings\.test\.ts:\d+:\d+$/);
   const frames = [
     "node:internal/timers:1:2",

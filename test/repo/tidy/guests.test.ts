@@ -60,6 +60,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/compiler",
     "define/enqueuer",
     "define/input",
+    "define/internal-members",
     "define/limit-options",
     "define/replay",
     "define/run-task",
@@ -256,6 +257,7 @@ test("tidy: etask/bullmq imports only the public entry, and a few modules of the
       "src/base/time/duration.ts",
       "src/base/values/marks.ts",
       "src/base/values/random.ts",
+      "src/task/define/internal-members.ts",
     ]),
   );
 });

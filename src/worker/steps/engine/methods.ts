@@ -21,6 +21,7 @@ import type { Callback, CallbackOptions } from "../../../task/define/callback.ts
 import { optionsFor } from "../../../task/define/enqueue-options.ts";
 import { requireSchema } from "../../../task/define/input.ts";
 import { isSource } from "../../../task/define/inputs.ts";
+import { WRAP } from "../../../task/define/internal-members.ts";
 import { resolveStoredRetry, withAttempts } from "../../../task/define/retry-policy.ts";
 import type { Signal } from "../../../task/define/signal.ts";
 import { claimTextOfChild } from "../../../task/define/step-claims.ts";
@@ -435,13 +436,13 @@ function requireTask(method: string, task: unknown): RegisteredTask {
 }
 
 /**
- * Passes the call's options to the task's `wrap`, if it has one. A canvas (a chain or group of
- * tasks) uses `wrap` to store these options with its input, for the tasks that it starts.
+ * Passes the call's options to the task's `WRAP`, if it has one. A canvas (a chain or group of
+ * tasks) uses it to store these options with its input, for the tasks that it starts.
  */
 function withOptions(task: RegisteredTask, options: RunOptions): RegisteredTask {
-  if (!task.wrap) return task;
-  const wrap = (input: unknown) => task.wrap?.(input, options);
-  return Object.assign(Object.create(task), { wrap });
+  if (!task[WRAP]) return task;
+  const wrap = (input: unknown) => task[WRAP]?.(input, options);
+  return Object.assign(Object.create(task), { [WRAP]: wrap });
 }
 
 function signalName(signal: Signal, method = "ctx.waitFor"): string {

@@ -5,12 +5,14 @@
  * 2. `applyEnqueueMiddleware` adds what the middleware supplies, such as headers.
  * 3. `childRequest` adds one child's id and input.
  */
+
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { withAdditions } from "../../../broker/enqueue/spec.ts";
 import { awaitingClaim } from "../../../broker/moves/zombie-markers.ts";
 import { refuseCollected } from "../../../task/define/collecting.ts";
 import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
+import { AGENT_OF, CANVAS_PARTS, WRAP } from "../../../task/define/internal-members.ts";
 import { hasBudget, limitsFollowInput } from "../../../task/define/limit-options.ts";
 import { type Additions, aroundEnqueue } from "../../../task/define/middleware.ts";
 import type { RunOptions } from "../../../task/define/steps.ts";
@@ -45,14 +47,14 @@ export function childTemplate(
   if (isChunk) requireChunkable(task, options.atMostOnce ?? task.atMostOnce);
   const definition = withOverrides(task, {
     // A step must not join a task from elsewhere. Its request has checked that these are waived.
-    canvasParts: undefined,
+    [CANVAS_PARTS]: undefined,
     unique: undefined,
     throttle: undefined,
     debounce: undefined,
     // These need the input. `takeInput` applies them to it later.
     input: undefined,
-    wrap: undefined,
-    agentOf: undefined,
+    [WRAP]: undefined,
+    [AGENT_OF]: undefined,
     ...(limitsFollowInput(task.limit) && { limit: undefined }),
     ...(tagsFollowInput(task.tags) && { tags: undefined }),
     // The child inherits the priority of its workflow.
@@ -122,10 +124,10 @@ export function childRequest(
 }
 
 /** Overrides fields of a task. Uses a proxy, because class getters may need the original `this`. */
-function withOverrides(task: RegisteredTask, overrides: Record<string, unknown>): RegisteredTask {
+function withOverrides(task: RegisteredTask, overrides: object): RegisteredTask {
   return new Proxy(task, {
     get: (target, member) =>
-      Object.hasOwn(overrides, member) ? overrides[member as string] : Reflect.get(target, member),
+      Reflect.get(Object.hasOwn(overrides, member) ? overrides : target, member),
   });
 }
 

@@ -5,7 +5,9 @@
  * Usually the workflow has the task's definition, and `childTemplate` checks that. This file covers
  * a workflow that has only a declaration, which lacks the handler and the hook.
  */
+
 import { untilAnswered } from "../../../coordination/until-answered.ts";
+import { IS_DECLARATION } from "../../../task/define/internal-members.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { readPublished } from "../../../task/enqueue/published-definition.ts";
@@ -20,7 +22,7 @@ import type { StepsDeps } from "../engine/host.ts";
  */
 export async function requireNoPublishedHook(
   { store, runtime, giveUp }: StepsDeps,
-  { name, isDeclaration }: RegisteredTask,
+  { name, [IS_DECLARATION]: isDeclaration }: RegisteredTask,
 ): Promise<void> {
   if (!isDeclaration) return;
   const published = await untilAnswered(() => readPublished(store, name), runtime, giveUp);
