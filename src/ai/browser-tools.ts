@@ -15,7 +15,7 @@ import { type ai, validated } from "./sdk.ts";
 /** Options of {@link browserTool}. */
 export interface BrowserToolOptions {
   /** A call that no page has answered fails after this time. Default: no limit. */
-  readonly timeout?: Duration;
+  readonly timeout?: Duration | undefined;
 }
 
 /** The browser tools, keyed by `execute`, so that a copy of a tool is recognized too. */

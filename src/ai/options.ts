@@ -16,45 +16,45 @@ import { ai, type SdkCall, validated } from "./sdk.ts";
 /** Options of {@link runAgent}. */
 export interface RunAgentOptions<Message extends ai.UIMessage = ai.UIMessage> {
   /** The prefix of its steps' names; each call in a workflow needs its own. Default `"agent"`. */
-  readonly as?: string;
+  readonly as?: string | undefined;
   /** The stream for live output. `false`: none, and the model does not stream. Default `"chat"`. */
-  readonly stream?: string | false;
+  readonly stream?: string | false | undefined;
   /** The retry policy of each model call. Default: the call's `maxRetries`, else 5 attempts. */
-  readonly retry?: StoredRetryOptions;
+  readonly retry?: StoredRetryOptions | undefined;
   /** The retry policy of each tool call, except for a `taskTool`. Default: no retry. */
-  readonly toolRetry?: StoredRetryOptions;
+  readonly toolRetry?: StoredRetryOptions | undefined;
   /** An approval without an answer is denied after this time. Default: no limit. */
-  readonly approvalTimeout?: Duration;
+  readonly approvalTimeout?: Duration | undefined;
   /** The tokens charged for a model call until its usage is known. Default: from its prompt. */
-  readonly estimate?: number;
+  readonly estimate?: number | undefined;
   /** The limit that a 429 or 503 with `Retry-After` pauses; see `FailureHints`. Default `true`. */
-  readonly pausesLimit?: boolean | string;
+  readonly pausesLimit?: boolean | string | undefined;
   /**
    * Stores the assistant's message: as a step at the end, or as far as it got if the workflow is
    * cancelled or fails. It may be called again, so insert or replace by `message.id`.
    */
-  readonly save?: (message: Message) => unknown;
+  readonly save?: ((message: Message) => unknown) | undefined;
   /**
    * Returns metadata for the message, as in the SDK's UI stream. It gets a response's parts once
    * that is recorded. A replay calls it again, but the values that were shown stay.
    */
-  readonly messageMetadata?: (event: {
-    part: ai.TextStreamPart<ai.ToolSet>;
-  }) => NoInfer<Message>["metadata"] | undefined;
+  readonly messageMetadata?:
+    | ((event: { part: ai.TextStreamPart<ai.ToolSet> }) => NoInfer<Message>["metadata"] | undefined)
+    | undefined;
   /** `false`: pages get no reasoning, live or from the history; `save` does. Default `true`. */
-  readonly sendReasoning?: boolean;
+  readonly sendReasoning?: boolean | undefined;
   /** `false`: the model's sources are neither shown nor saved. Default `true`. */
-  readonly sendSources?: boolean;
+  readonly sendSources?: boolean | undefined;
   /** Returns the text to show and save for a tool's error. This turn's model gets the error. */
-  readonly onError?: (error: unknown) => string;
+  readonly onError?: ((error: unknown) => string) | undefined;
   /** Whether `onError` or a fixed text replaces a tool's error. Default `true`. */
-  readonly redactToolErrors?: boolean;
+  readonly redactToolErrors?: boolean | undefined;
 }
 
 /** A prompt, or the conversation so far. */
 export type AgentPrompt =
-  | { readonly prompt: string | ai.ModelMessage[]; readonly messages?: never }
-  | { readonly messages: ai.ModelMessage[] | ai.UIMessage[]; readonly prompt?: never };
+  | { readonly prompt: string | ai.ModelMessage[]; readonly messages?: undefined }
+  | { readonly messages: ai.ModelMessage[] | ai.UIMessage[]; readonly prompt?: undefined };
 
 /** The result of {@link runAgent}: plain data, which a handler may return. */
 export interface AgentResult<Output = string, Message extends ai.UIMessage = ai.UIMessage> {

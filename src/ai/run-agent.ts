@@ -30,7 +30,11 @@ export type RunAgentCall<
 > = Omit<
   Parameters<typeof ai.streamText<Tools, Runtime, Out>>[0],
   "prompt" | "messages" | "tools" | "runtimeContext" | "output"
-> & { tools?: Tools; runtimeContext?: Runtime; output?: Out } & AgentPrompt;
+> & {
+  tools?: Tools | undefined;
+  runtimeContext?: Runtime | undefined;
+  output?: Out | undefined;
+} & AgentPrompt;
 
 /**
  * Runs a call of the AI SDK in a workflow. Each call of the model and of a tool is a step, the
@@ -59,7 +63,7 @@ export function runAgent<
   ctx: TaskContext,
   call: AgentPrompt & {
     readonly agent: ai.ToolLoopAgent<CallOptions, Tools, Runtime, Out>;
-    readonly options?: NoInfer<CallOptions>;
+    readonly options?: NoInfer<CallOptions> | undefined;
   },
   options?: RunAgentOptions<Message>,
 ): Promise<AgentResult<[Out] extends [never] ? string : ai.InferGenerateOutput<Out>, Message>>;

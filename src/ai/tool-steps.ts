@@ -36,7 +36,7 @@ export interface TaskToolOptions<Input, TaskInput> {
   readonly description: string;
   readonly inputSchema: ai.FlexibleSchema<Input>;
   /** Makes the task's input from the model's, for example to add the tenant. Default: the same. */
-  readonly input?: (input: Input) => TaskInput;
+  readonly input?: ((input: Input) => TaskInput) | undefined;
 }
 
 /** After each such amount of a tool's preliminary output, half as many of its values are shown. */

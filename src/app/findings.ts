@@ -43,7 +43,7 @@ export class Findings {
 
   /** The open findings, sorted by task id. */
   async list(
-    options: { readonly limit?: number; readonly cursor?: string } = {},
+    options: { readonly limit?: number | undefined; readonly cursor?: string | undefined } = {},
   ): Promise<Page<LastingFinding>> {
     requireKnownKeys("list", options, ["limit", "cursor"]);
     const all = findingRange();

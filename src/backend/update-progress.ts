@@ -24,9 +24,9 @@ import type { ProgressRecord } from "../task/records/records.ts";
 /** A progress report of a running attempt. */
 export interface ProgressUpdate {
   /** Sets the percentage. */
-  readonly percent?: number;
+  readonly percent?: number | undefined;
   /** Adds to the percentage. */
-  readonly advance?: number;
+  readonly advance?: number | undefined;
   readonly detail?: unknown;
 }
 

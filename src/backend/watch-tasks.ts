@@ -30,7 +30,7 @@ import {
   taskRange,
   tasksRange,
 } from "../task/keys/keyspace.ts";
-import { prefixOf, type RootFilter, rootTestOf } from "../task/query/filter.ts";
+import { type ListFilter, prefixOf, rootTestOf } from "../task/query/filter.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { isLarge, LISTED_BYTES_MAX, roughBytes } from "../task/read/outline.ts";
 import { joinTask, readOr } from "../task/read/task-reader.ts";
@@ -123,7 +123,7 @@ export interface ChangePage {
  */
 export async function pollChanges(
   store: Store,
-  options: RootFilter & { readonly prefix?: string; readonly after?: Revision },
+  options: Pick<ListFilter, "prefix" | "tag" | "roots"> & { readonly after?: Revision | undefined },
   ms: number,
   { clock, signal }: { readonly clock: Clock; readonly signal?: AbortSignal },
 ): Promise<ChangePage> {

@@ -5,13 +5,13 @@ import { LEASE_TTL_MS_MAX } from "../store/limits.ts";
 /** Options of a Beat. */
 export interface BeatOptions {
   /** Time until another process takes over after the leader has died, 2 s to 1 h. Default 5 s. */
-  readonly leaseTtl?: Duration;
+  readonly leaseTtl?: Duration | undefined;
   /**
    * How much revision history to keep on etcd or PostgreSQL, and how often to compact the rest.
    * 1 min to 1 day, default 3 min; `false` leaves compaction to the operator. On etcd, compaction
    * affects all keys, so the default spares an etcd that others may use until it is half full.
    */
-  readonly compaction?: Duration | false;
+  readonly compaction?: Duration | false | undefined;
 }
 
 /** {@link BeatOptions}, validated and with all defaults. */

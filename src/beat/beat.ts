@@ -116,7 +116,7 @@ export class Beat implements AsyncDisposable {
    * @throws PackageReplacedError (`PACKAGE_REPLACED`) when a deploy has removed its code.
    * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
-  async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
+  async run(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
     requireKnownKeys("beat.run", options, ["signal"]);
     const stop = () => this.#stopping.abort();
     await stoppedBySignals(this.#runtime.clock, stop, options.signal, async () => {

@@ -38,8 +38,8 @@ const KEYS_MAX = 1_000;
 
 /** Which limits to list. */
 export interface LimitListOptions extends AtOption {
-  readonly limit?: number;
-  readonly cursor?: string;
+  readonly limit?: number | undefined;
+  readonly cursor?: string | undefined;
 }
 
 /** Options of `app.limits.get`. */
@@ -53,24 +53,24 @@ export interface SetLimitOptions extends IfRevision {
   /** Sets the number for this key only. */
   readonly key?: string;
   /** `null` with `key` removes the number of that key, so the limit's own applies again. */
-  readonly running?: number | null;
-  readonly unfinished?: number | null;
-  readonly ready?: number | null;
-  readonly starts?: string | null;
+  readonly running?: number | null | undefined;
+  readonly unfinished?: number | null | undefined;
+  readonly ready?: number | null | undefined;
+  readonly starts?: string | null | undefined;
   /** Who sets it, which a finding about the limit names. Up to 100 characters. */
-  readonly by?: string;
+  readonly by?: string | undefined;
 }
 
 /** How long to pause a limit, and why. */
 export interface PauseLimitOptions extends IfRevision {
   /** Default: until it is resumed. From 1 ms to 10 years. */
-  readonly for?: Duration;
+  readonly for?: Duration | undefined;
   /** Pauses only tasks with this key. */
   readonly key?: string;
   /** Up to 500 characters. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
   /** Up to 100 characters. */
-  readonly by?: string;
+  readonly by?: string | undefined;
 }
 
 /** Which pause of a limit to end. */

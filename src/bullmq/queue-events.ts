@@ -17,18 +17,24 @@ import type { JobProgress, QueueEventsOptions, Untyped } from "./types.ts";
 
 /** The events of a queue. `id` is the store's revision. */
 export interface QueueEventsListener<Result = Untyped> {
-  active: (args: { jobId: string; prev?: string }, id: string) => void;
+  active: (args: { jobId: string; prev?: string | undefined }, id: string) => void;
   added: (args: { jobId: string; name: string }, id: string) => void;
-  completed: (args: { jobId: string; returnvalue: Result; prev?: string }, id: string) => void;
+  completed: (
+    args: { jobId: string; returnvalue: Result; prev?: string | undefined },
+    id: string,
+  ) => void;
   delayed: (args: { jobId: string; delay: number }, id: string) => void;
   drained: (id: string) => void;
   error: (error: Error) => void;
-  failed: (args: { jobId: string; failedReason: string; prev?: string }, id: string) => void;
+  failed: (
+    args: { jobId: string; failedReason: string; prev?: string | undefined },
+    id: string,
+  ) => void;
   progress: (args: { jobId: string; data: JobProgress }, id: string) => void;
   removed: (args: { jobId: string; prev: string }, id: string) => void;
   "retries-exhausted": (args: { jobId: string; attemptsMade: string }, id: string) => void;
   stalled: (args: { jobId: string }, id: string) => void;
-  waiting: (args: { jobId: string; prev?: string }, id: string) => void;
+  waiting: (args: { jobId: string; prev?: string | undefined }, id: string) => void;
 }
 
 /** What was last seen of a job. */

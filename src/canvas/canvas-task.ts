@@ -86,7 +86,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
    * an app lists like any other, with this canvas as its handler. The type `never` fits each of the
    * overloads of `BaseTask.derive`, whose types are the ones that users see.
    */
-  override derive(extension: TaskOptions & { readonly name?: string }): never {
+  override derive(extension: TaskOptions & { readonly name?: string | undefined }): never {
     // An ordinary derived task has validated and merged the options, but it is no canvas. So they
     // are copied to a new canvas, which passes them on to its parts.
     const derived = super.derive(extension) as BaseTask<In, Out>;
@@ -103,7 +103,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     // The named task is derived from the copy, so that its handler's plan has the new options.
     if (isNamed) return BaseTask.prototype.derive.call(copy, extension as object) as never;
     for (const member of ["run", "mapError", "onFailed"]) {
-      if (member in extension)
+      if (Reflect.get(extension, member) !== undefined)
         throw refused(
           `with its own ${member} needs a name and must be listed in createApp({ tasks })`,
         );

@@ -29,9 +29,9 @@ import { isCanvas, type Plan, planOf } from "./plan.ts";
 /** How a task runs for each of many inputs. */
 export interface EachOptions {
   /** Number of inputs per task, which handles them one after the other. Default 1. */
-  readonly chunk?: number;
+  readonly chunk?: number | undefined;
   /** Most of these tasks that are waiting or running at a time. */
-  readonly open?: number;
+  readonly open?: number | undefined;
 }
 
 /**

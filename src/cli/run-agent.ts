@@ -46,9 +46,11 @@ export async function runRpcAgent(
   if (warning !== undefined) log.warn(warning);
   using stop = catchStopSignals(cli.clock);
   const store = storeConfig ?? url;
-  const agent = await serveAgent({ codec, ...options, store }).catch((error: unknown) => {
-    throw sources.startError(error);
-  });
+  const agent = await serveAgent({ ...options, codec: options.codec ?? codec, store }).catch(
+    (error: unknown) => {
+      throw sources.startError(error);
+    },
+  );
   await agent.run({ signal: stop.signal });
 }
 

@@ -27,7 +27,7 @@ export interface FollowedChat {
 /** Options of `follow`. */
 export interface FollowChatOptions {
   /** Gets the newest turn after each change. Its `statusText` says why an answer has to wait. */
-  readonly onTurn?: (turn: ListedTask | undefined) => void;
+  readonly onTurn?: ((turn: ListedTask | undefined) => void) | undefined;
 }
 
 /** How a follower reaches its chat. */

@@ -18,7 +18,7 @@ export interface DurableChatOptions {
   /** The address of the server's chat handler, on the page's own origin. */
   readonly api: string;
   /** Headers for the handler's `authorize`, if cookies are not enough. */
-  readonly headers?: ChatHeaders | (() => ChatHeaders | Promise<ChatHeaders>);
+  readonly headers?: ChatHeaders | (() => ChatHeaders | Promise<ChatHeaders>) | undefined;
 }
 
 /** The state of one `Chat` of the SDK. A *turn* is the task that replies to one user message. */

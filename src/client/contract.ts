@@ -438,7 +438,7 @@ export interface HealthAnswer {
 export interface SeenTask {
   readonly id: string;
   /** If given, the action is refused when the task has changed since. */
-  readonly revision?: number;
+  readonly revision?: number | undefined;
 }
 
 /** Actions on tasks. */

@@ -5,9 +5,9 @@
 
 /** Options for following an answer. */
 export interface FollowOptions {
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /** Called for each lost connection, while the next one is being opened. */
-  readonly onLost?: (why: Error) => void;
+  readonly onLost?: ((why: Error) => void) | undefined;
 }
 
 /**

@@ -31,7 +31,7 @@ export type {
 /** Options of {@link followTask}. */
 export interface FollowTaskOptions extends FollowOptions {
   /** The task, if the token is for a tag. */
-  readonly id?: string;
+  readonly id?: string | undefined;
 }
 
 /** Options of {@link followStream}. */
@@ -40,7 +40,7 @@ export interface FollowStreamOptions extends FollowTaskOptions, FollowFromOption
 /** Options of {@link followTasks}. */
 export interface FollowTasksOptions extends FollowOptions {
   /** At most this many tasks, 1 to 100. Default 20. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The cursor of the page before. */
   readonly cursor?: string | undefined;
 }

@@ -69,7 +69,11 @@ export interface DashboardAnswers {
   readonly tree: readonly [query: AtQuery & { readonly id: string }, answer: TreeAnswer];
   readonly undos: readonly [query: { readonly id: string }, answer: UndosAnswer];
   readonly log: readonly [
-    query: { readonly id: string; readonly after?: number; readonly afterAt?: string },
+    query: {
+      readonly id: string;
+      readonly after?: number | undefined;
+      readonly afterAt?: string | undefined;
+    },
     answer: LogAnswer,
   ];
   readonly streams: readonly [
@@ -99,14 +103,17 @@ export interface DashboardAnswers {
   ];
   readonly schedules: readonly [query: AtQuery, answer: ScheduleList];
   readonly schedule: readonly [query: AtQuery & { readonly name: string }, answer: ScheduleAnswer];
-  readonly workers: readonly [query: AtQuery & { readonly nodes?: boolean }, answer: WorkerList];
+  readonly workers: readonly [
+    query: AtQuery & { readonly nodes?: boolean | undefined },
+    answer: WorkerList,
+  ];
   readonly nodes: readonly [query: AtQuery & NodeQuery, answer: NodeList];
   readonly node: readonly [query: AtQuery & { readonly name: string }, answer: NodeAnswer];
   readonly kinds: readonly [query: AtQuery & TimeRange, answer: KindList];
   readonly names: readonly [query: AtQuery, answer: NameList];
   readonly stats: readonly [
     query: AtQuery & {
-      readonly minutes?: number;
+      readonly minutes?: number | undefined;
       readonly queue?: string | undefined;
       readonly name?: string | undefined;
     },
@@ -123,11 +130,11 @@ export interface AtQuery {
 /** The address of the dashboard, and the credentials. */
 export interface ClientOptions {
   /** The address of its page. Default in a browser: the current page. */
-  readonly url?: string;
+  readonly url?: string | undefined;
   /** Sent as `Authorization: Bearer …`. */
   readonly token?: string | undefined;
   /** Sent with each request. */
-  readonly headers?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The dashboard refused a request. `code` is an error code of etask, `FORBIDDEN` or similar. */
@@ -158,9 +165,9 @@ export interface Followed {
 /** Options of `followAll`. */
 export interface FollowAllOptions extends FollowOptions {
   /** How old an answer may be, asked for each connection. By default the first reads afresh. */
-  readonly maxAgeMs?: () => number;
+  readonly maxAgeMs?: (() => number) | undefined;
   /** Called with the age of an answer each time that it is read, whether it has changed or not. */
-  readonly onRead?: (look: number, ageMs: number) => void;
+  readonly onRead?: ((look: number, ageMs: number) => void) | undefined;
 }
 
 type Refusal = Refused & { readonly status: number };

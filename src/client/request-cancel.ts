@@ -5,8 +5,8 @@ import { currentToken, type FeedToken, FollowError } from "./feed-token.ts";
 /** Options of {@link requestCancel}. */
 export interface RequestCancelOptions {
   /** The task, if the token is for a tag. */
-  readonly id?: string;
-  readonly signal?: AbortSignal;
+  readonly id?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**

@@ -39,7 +39,7 @@ export interface EncryptOptions {
    */
   readonly keys: readonly (string | Uint8Array | undefined)[];
   /** Decrypt, but write plain data: the first step of a rollout. Default false. */
-  readonly decodeOnly?: boolean;
+  readonly decodeOnly?: boolean | undefined;
 }
 
 /**
@@ -47,7 +47,9 @@ export interface EncryptOptions {
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the key that is wrong, never its text.
  */
-export function encrypt(options: EncryptOptions & { readonly decodeOnly?: false }): Required<Codec>;
+export function encrypt(
+  options: EncryptOptions & { readonly decodeOnly?: false | undefined },
+): Required<Codec>;
 export function encrypt(options: EncryptOptions): Codec;
 export function encrypt(options: EncryptOptions): Codec {
   const keys = requireKeys(Object(options).keys);

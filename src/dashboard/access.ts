@@ -13,7 +13,7 @@ import { Forbidden } from "./refusal.ts";
 export interface Access {
   readonly rights: "all" | readonly Right[];
   /** The user's name, which is recorded wherever etask records who did something. */
-  readonly user?: string;
+  readonly user?: string | undefined;
 }
 
 /**

@@ -49,13 +49,13 @@ export interface DashboardOptions<Own = OwnRequest> {
    */
   readonly authorize: Authorize<Own> | "local";
   /** The name of this installation, such as "production", shown on every page. */
-  readonly label?: string;
+  readonly label?: string | undefined;
   /**
    * Removes secrets from a task before it leaves the server, and returns the rest. It gets each
    * line of a log as the message of the task's `error`. Changing a task's input or result hides its
    * log and its streams.
    */
-  readonly redact?: Redact;
+  readonly redact?: Redact | undefined;
 }
 
 /** A dashboard that handles requests under any path. */

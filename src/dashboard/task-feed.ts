@@ -48,22 +48,22 @@ export interface TaskFeedOptions {
    * The other origins whose pages may use the feed, such as `"https://app.example.com"`. Default:
    * none. Callbacks are open to every origin.
    */
-  readonly origins?: readonly string[];
-  readonly clock?: Clock;
+  readonly origins?: readonly string[] | undefined;
+  readonly clock?: Clock | undefined;
 }
 
 /** Options of a token. */
 export interface TokenOptions {
   /** Default 1 h. */
-  readonly expiresIn?: Duration;
+  readonly expiresIn?: Duration | undefined;
   /** Whether the token also reveals results. Default: no. */
-  readonly result?: boolean;
+  readonly result?: boolean | undefined;
   /** Whether the token also permits cancelling. Default: no. */
-  readonly cancel?: boolean;
+  readonly cancel?: boolean | undefined;
   /** Whether the token also permits answering the approvals of tools. Default: no. */
-  readonly approve?: boolean;
+  readonly approve?: boolean | undefined;
   /** The streams that the token opens, or their names. Default: none. */
-  readonly streams?: readonly (string | { readonly name: string })[];
+  readonly streams?: readonly (string | { readonly name: string })[] | undefined;
 }
 
 /** The tasks of a token: the one with an id, those with a tag, or the one that has both. */

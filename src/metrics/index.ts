@@ -22,7 +22,7 @@ export { METRICS, type MetricName, type MetricSpec };
 
 /** Options of {@link createMetrics}. */
 export interface MetricsOptions {
-  readonly clock?: Clock;
+  readonly clock?: Clock | undefined;
 }
 
 /** Counts from its creation until it is disposed of. */

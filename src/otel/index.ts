@@ -24,17 +24,17 @@ export interface OtelOptions {
    * How an attempt relates to the call that enqueued its task: `"link"` starts a new trace with a
    * link to it, `"parent"` continues that trace. Default `"link"`.
    */
-  readonly context?: "link" | "parent";
+  readonly context?: "link" | "parent" | undefined;
   /** Whether to store baggage with a task. Default: no. */
-  readonly baggage?: boolean;
+  readonly baggage?: boolean | undefined;
   /** Default: the provider registered for the process. */
-  readonly tracerProvider?: TracerProvider;
-  readonly meterProvider?: MeterProvider;
+  readonly tracerProvider?: TracerProvider | undefined;
+  readonly meterProvider?: MeterProvider | undefined;
   /**
    * Where to send errors of handlers as log records, for example `logs` of
    * `@opentelemetry/api-logs`. Default: they are events of their spans.
    */
-  readonly loggerProvider?: ExceptionLogs;
+  readonly loggerProvider?: ExceptionLogs | undefined;
 }
 
 const OPTIONS = ["context", "baggage", "tracerProvider", "meterProvider", "loggerProvider"];

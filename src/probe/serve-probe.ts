@@ -22,7 +22,7 @@ export interface ProbeAddress {
    * Default: `127.0.0.1`, which only this machine can reach. `0.0.0.0` and `::` listen on all
    * addresses.
    */
-  readonly host?: string;
+  readonly host?: string | undefined;
   /** 0 picks a free one. */
   readonly port: number;
 }

@@ -21,7 +21,7 @@ export type ScheduleDeclaration<In> = ScheduleOptions<In> & {
    * A higher version replaces the stored definition at once, and a lower one never does. From 0 to
    * 1,000,000,000. Default 0.
    */
-  readonly version?: number;
+  readonly version?: number | undefined;
 };
 
 /**

@@ -12,7 +12,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { CANVAS } from "../base/values/canvas-names.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { isEnvelope } from "../base/values/envelope.ts";
-import { requireKnownKeys } from "../base/values/options.ts";
+import { givenIn, requireKnownKeys } from "../base/values/options.ts";
 import { DecodeFailedError } from "../task/codec/codec.ts";
 import { OPTION_TABLE } from "../task/define/enqueue-options.ts";
 import { changedRetry } from "../task/define/retry-policy.ts";
@@ -135,12 +135,12 @@ function timingAfter(stored: TimingRecord, changes: ScheduleEdit): ScheduleEdit 
 }
 
 function retryAfter({ retry }: DefinitionRecord, changes: object): object {
-  return retry && typeof changes === "object" ? changedRetry(retry, { ...changes }) : changes;
+  return retry && typeof changes === "object" ? changedRetry(retry, givenIn(changes)) : changes;
 }
 
 /** Merges nested options. A value that is not an object is passed on, for validation to reject. */
 function merged<Options extends object>(stored: Options, changes: object = {}): Options {
-  return typeof changes === "object" ? { ...stored, ...changes } : changes;
+  return typeof changes === "object" ? { ...stored, ...givenIn(changes) } : changes;
 }
 
 /**

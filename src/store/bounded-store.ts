@@ -72,7 +72,9 @@ export class BoundedStore extends PassingStore {
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the field of `wait` that is not allowed.
  */
 export async function boundedBy<T>(
-  wait: { readonly timeout?: Duration; readonly signal?: AbortSignal } | undefined,
+  wait:
+    | { readonly timeout?: Duration | undefined; readonly signal?: AbortSignal | undefined }
+    | undefined,
   { store, clock }: { readonly store: Store; readonly clock: Clock },
   act: (store: BoundedStore) => Promise<T>,
 ): Promise<T> {

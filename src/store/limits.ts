@@ -36,15 +36,15 @@ export const COMMIT_BYTES_MAX = 1_310_720;
 /** The limits in which stores differ. Each is at least etcd's, which is also its default. */
 export interface StoreLimits {
   /** Largest value, in bytes. */
-  readonly valueBytesMax?: number;
+  readonly valueBytesMax?: number | undefined;
   /** Largest commit: its keys and values, and 32 bytes for each guard, write and read. */
-  readonly commitBytesMax?: number;
+  readonly commitBytesMax?: number | undefined;
   /** Most parts of one commit. Bulk calls and busy workers fill their commits up to this. */
-  readonly commitPartsMax?: number;
+  readonly commitPartsMax?: number | undefined;
 }
 
 /** All limits of a store. */
-export type AllLimits = Required<StoreLimits>;
+export type AllLimits = { readonly [Name in keyof StoreLimits]-?: number };
 
 /** The limits of etcd, and of a store that states none. */
 export const ETCD_LIMITS: AllLimits = {

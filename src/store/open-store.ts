@@ -45,15 +45,15 @@ const FLIGHTS_MAX = { memory: 4, embedded: 4, etcd: 12, postgres: 3 } as const;
 
 /** Options for opening a store. */
 export interface OpenStoreOptions {
-  readonly clock?: Clock;
-  readonly random?: Random;
+  readonly clock?: Clock | undefined;
+  readonly random?: Random | undefined;
   /** The caller is already a background thread: do not start another one. Default false. */
-  readonly inline?: boolean;
+  readonly inline?: boolean | undefined;
   /**
    * Whether to end expired leases and remove old history, for stores that leave this to clients.
    * Default true; false only if another store object in the same process does it.
    */
-  readonly tend?: boolean;
+  readonly tend?: boolean | undefined;
 }
 
 /**

@@ -1,3 +1,4 @@
+import { givenIn } from "../base/values/options.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import { type KeyRange, keyRange } from "./range.ts";
@@ -47,7 +48,7 @@ export class PastStore extends PassingStore {
   }
 
   override async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    return this.below.range(range, { revision: await this.#revision, ...options });
+    return this.below.range(range, { revision: await this.#revision, ...givenIn(options) });
   }
 
   /** Delivers the changes up to that revision, then waits for ever, since no others can follow. */

@@ -14,7 +14,7 @@ export interface StoreUpkeep {
   compact(revision: Revision): Promise<void>;
 
   /** How full the store is; `undefined` if it has no quota. Unless `fresh`, it may be 10 s old. */
-  usage(options?: { readonly fresh?: boolean }): Promise<StoreUsage | undefined>;
+  usage(options?: { readonly fresh?: boolean | undefined }): Promise<StoreUsage | undefined>;
 
   /** @internal It never has a quota, so workers need not ask for its usage. */
   readonly isUnlimited?: boolean;

@@ -92,7 +92,7 @@ export function tagsFollowInput(tags: TagsOption | undefined): boolean {
 
 /** The tags that a definition gives an input. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
 export function tagsOfDefinition(
-  { name, tags }: { readonly name: string; readonly tags?: TagsOption },
+  { name, tags }: { readonly name: string; readonly tags?: TagsOption | undefined },
   input: unknown,
 ): Tagged | undefined {
   if (tags === undefined) return undefined;

@@ -97,8 +97,8 @@ export class RetryRefusedError extends EtaskError {
     { id, revision }: { readonly id: string; readonly revision: number },
     plan: {
       readonly warnings: readonly string[];
-      readonly cautions?: readonly string[];
-      readonly mayBeDone?: boolean;
+      readonly cautions?: readonly string[] | undefined;
+      readonly mayBeDone?: boolean | undefined;
     },
     howToForce = "pass force: true, or --yes to the command.",
   ) {

@@ -17,19 +17,19 @@ export const FAILURE_MESSAGE_MAX = 4_096;
 /** Fields by which an error that a handler throws, of any class, controls what follows. */
 export interface FailureHints {
   /** There is no further attempt; the task fails with the reason `no-retry`. */
-  readonly final?: boolean;
+  readonly final?: boolean | undefined;
   /** Shortest pause before the next attempt, at most 30 days. Text such as `"30s"` is read too. */
-  readonly retryAfterMs?: number;
+  readonly retryAfterMs?: number | undefined;
   /**
    * During that pause no other task with the same key starts under the limit of this name. `true`
    * means the task's last `starts` limit, or without one its last limit.
    */
-  readonly pausesLimit?: boolean | string;
+  readonly pausesLimit?: boolean | string | undefined;
   /**
    * The error is routine, such as a declined card. The task is retried or fails as usual, but is no
    * finding and posts no alert. The same goes for a workflow that fails because of that step.
    */
-  readonly noAlert?: boolean;
+  readonly noAlert?: boolean | undefined;
 }
 
 /** Reads the {@link FailureHints} of whatever was thrown; invalid ones are ignored. */

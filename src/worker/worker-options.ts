@@ -23,47 +23,47 @@ export interface WorkerOptions {
    * The display name of this worker: 1 to 64 ASCII letters, digits, `_`, `.` and `-`. Logs,
    * metrics, `why` and the dashboard show it. Default: the name of its host.
    */
-  readonly name?: string;
+  readonly name?: string | undefined;
   /**
    * The version of your code, in up to 64 characters. Attempts record it, and plots mark where it
    * changed. Default: `ETASK_RELEASE`, or the variable that your deploy platform sets.
    */
-  readonly release?: string;
+  readonly release?: string | undefined;
   /**
    * Number of tasks that this worker runs at once, 1 to 10,000. Default 3. With `{ min, max }`, the
    * number grows while tasks wait and the host has room, and shrinks when slots are unused or the
    * host is full.
    */
-  readonly concurrency?: number | { readonly min: number; readonly max: number };
+  readonly concurrency?: number | { readonly min: number; readonly max: number } | undefined;
   /** The queues to serve, 1 to 64, or `"*"` for all, including new ones. Default `["default"]`. */
-  readonly queues?: readonly string[] | "*";
+  readonly queues?: readonly string[] | "*" | undefined;
   /**
    * Time after this process's death until its tasks go back to their queues, 2 s to 1 h. Default 15
    * s. A shorter time recovers faster; a longer one survives longer pauses of process or network.
    */
-  readonly leaseTtl?: Duration;
+  readonly leaseTtl?: Duration | undefined;
   /**
    * How long `stop()` waits for running tasks before it requeues them, 0 to 1 day. Default 20 s,
    * which leaves time to requeue them before Kubernetes kills the process after 30 s.
    */
-  readonly drain?: Duration;
+  readonly drain?: Duration | undefined;
   /**
    * How long a workflow stays in memory while it waits for its next step to end, 0 to 1 h.
    * Default 5 s. After that its task sleeps, and the handler is called again when a step has ended.
    */
-  readonly awake?: Duration;
+  readonly awake?: Duration | undefined;
   /** Settings for the threads and processes that run isolated tasks. */
-  readonly isolation?: IsolationOptions;
+  readonly isolation?: IsolationOptions | undefined;
   /**
    * The load below which the host runs idle tasks (`when: "idle"`), or `false` to run none. Default
    * `{}`, in which each condition has its default.
    */
-  readonly idle?: IdleOptions | false;
+  readonly idle?: IdleOptions | false | undefined;
   /**
    * Whether to record once a minute how many tasks ran and how long they took, for the dashboard,
    * findings and `etask tasks why`. Default true.
    */
-  readonly statistics?: boolean;
+  readonly statistics?: boolean | undefined;
 }
 
 /** {@link WorkerOptions}, validated and with all defaults. */

@@ -210,7 +210,7 @@ export class Worker implements AsyncDisposable {
    *   worker needs to go on.
    * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
-  async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
+  async run(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
     requireKnownKeys("worker.run", options, ["signal"]);
     await this.#runUntil(() => this.#allLivesEnded, options.signal);
   }
@@ -227,7 +227,9 @@ export class Worker implements AsyncDisposable {
    * @throws StoreError when the store cannot be reached at the start, or later for 20 s or more
    *   while no handler runs. Also throws what {@link run} throws.
    */
-  async runUntilEmpty(options: { readonly signal?: AbortSignal } = {}): Promise<WorkerReport> {
+  async runUntilEmpty(
+    options: { readonly signal?: AbortSignal | undefined } = {},
+  ): Promise<WorkerReport> {
     requireKnownKeys("worker.runUntilEmpty", options, ["signal"]);
     const { untilEmpty, readLeft } = UNTIL_EMPTY.loaded ?? (await UNTIL_EMPTY.load());
     const { store, runtime } = this.#deps;

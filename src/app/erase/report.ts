@@ -10,11 +10,11 @@ import type { Duration } from "../../base/time/duration.ts";
 export interface EraseOptions {
   readonly tag: string;
   /** How long to wait for cancelled tasks and their undos to end, up to a day. Default 1 min. */
-  readonly timeout?: Duration;
+  readonly timeout?: Duration | undefined;
   /** Only reports what would be removed and left, as far as that is known now. Default false. */
-  readonly dryRun?: boolean;
+  readonly dryRun?: boolean | undefined;
   /** Ends the call early with its reason; what was removed stays removed. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Why something was not erased. */

@@ -10,7 +10,7 @@ import { shown } from "../../base/values/options.ts";
 import type { Revision } from "../../store/store.ts";
 import { type ActionLog, readActions } from "../../task/changes/actions.ts";
 import { requireQueue, requireTaskName } from "../../task/keys/names.ts";
-import type { TaskFilter } from "../../task/query/filter.ts";
+import type { ListFilter } from "../../task/query/filter.ts";
 import { type LocateDeps, locateTask, notFound } from "../../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
@@ -26,8 +26,8 @@ import { type Operation, operation } from "./operation.ts";
 /** How long to wait for a change. */
 export interface PollOptions {
   /** Default 30 s, at most 5 minutes. */
-  readonly timeout?: Duration;
-  readonly signal?: AbortSignal;
+  readonly timeout?: Duration | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The methods of `app.tasks` that come from the table alone. */
@@ -39,7 +39,7 @@ export interface TaskOperations {
   /** The next changes of the matching tasks; pass `after` on to miss none. See also `watch`. */
   changes(
     options?: PollOptions &
-      Pick<TaskFilter, "prefix" | "tag" | "roots"> & { readonly after?: Revision },
+      Pick<ListFilter, "prefix" | "tag" | "roots"> & { readonly after?: Revision | undefined },
   ): Promise<ChangePage>;
   /** Attempt counts, wait times and run times, for up to the last 30 days. */
   stats(options?: TaskStatsOptions): Promise<TaskStats>;

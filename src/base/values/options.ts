@@ -7,6 +7,19 @@
 import { InvalidOptionsError } from "../errors.ts";
 import { temporalKindOf } from "./temporal.ts";
 
+/** Like `Partial`, but each field also takes `undefined`. */
+export type Optional<Fields> = { [Name in keyof Fields]?: Fields[Name] | undefined };
+
+/** The fields that are not `undefined`. */
+export type Given<Options> = { [Name in keyof Options]: Exclude<Options[Name], undefined> };
+
+/** A copy to spread over defaults, which an option that is `undefined` must not replace. */
+export function givenIn<Options extends object>(options: Options | undefined): Given<Options> {
+  const copy: Record<string, unknown> = { ...options };
+  for (const name of Object.keys(copy)) if (copy[name] === undefined) delete copy[name];
+  return copy as Given<Options>;
+}
+
 /** A value as shown in error messages: on one line of at most 80 characters. */
 export function shown(value: unknown): string {
   const text = typeof value === "string" ? JSON.stringify(value) : describe(value);

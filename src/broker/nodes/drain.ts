@@ -30,10 +30,10 @@ const WAIT_MS_MAX = 30 * 86_400_000;
 
 /** Options of `app.agents.drain`. */
 export interface DrainNodeOptions {
-  readonly reason?: string;
-  readonly by?: string;
+  readonly reason?: string | undefined;
+  readonly by?: string | undefined;
   /** Wait at most this long for the end of its calls. Default: do not wait. */
-  readonly wait?: Duration;
+  readonly wait?: Duration | undefined;
 }
 
 /**

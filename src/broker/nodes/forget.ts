@@ -35,9 +35,9 @@ import { requireNode } from "./list.ts";
 /** Options of `app.agents.forget`. */
 export interface ForgetNodeOptions {
   /** Leave its tasks waiting for the next node of this name. Default false: cancel them. */
-  readonly keepTasks?: boolean;
+  readonly keepTasks?: boolean | undefined;
   /** Recorded as the author of the cancellations. */
-  readonly by?: string;
+  readonly by?: string | undefined;
 }
 
 /** What `app.agents.forget` has done with the node's unfinished tasks. */

@@ -70,7 +70,7 @@ export interface NodeFailures {
 /** Options of `app.agents.nodes`. */
 export interface ListNodesOptions {
   /** Only nodes that have all of these. */
-  readonly labels?: Readonly<Record<string, string>>;
+  readonly labels?: Readonly<Record<string, string>> | undefined;
 }
 
 /** All known nodes, sorted by name. */

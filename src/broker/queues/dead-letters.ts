@@ -10,7 +10,7 @@
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
-import { requireKnownKeys } from "../../base/values/options.ts";
+import { type Optional, requireKnownKeys } from "../../base/values/options.ts";
 import { unwritten } from "../../store/inbox.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { type DeadLetter, deadLetterIn } from "../../task/query/dead-letter.ts";
@@ -47,11 +47,14 @@ export interface DeadLetterFilter extends RootFilter {
 }
 
 /** Options for listing failed tasks. */
-export interface DeadLetterListOptions extends DeadLetterFilter, AtOption {
+export interface DeadLetterListOptions
+  extends Optional<Omit<DeadLetterFilter, "tag">>,
+    Pick<RootFilter, "tag">,
+    AtOption {
   /** Most tasks on a page, 1 to 1,000. Default 100. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The `cursor` of the previous page. */
-  readonly cursor?: string;
+  readonly cursor?: string | undefined;
 }
 
 /** The options of {@link DeadLetterFilter}. */

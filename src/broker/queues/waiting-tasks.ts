@@ -26,7 +26,7 @@ export interface WaitingPage {
 export async function listWaitingTasks(
   store: Store,
   clock: Clock,
-  options: { queue?: string; limit?: number; cursor?: string },
+  options: { queue?: string | undefined; limit?: number | undefined; cursor?: string | undefined },
 ): Promise<WaitingPage> {
   requireKnownKeys("list", options, ["queue", "limit", "cursor"]);
   const { queue, cursor } = options;

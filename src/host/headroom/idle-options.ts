@@ -8,21 +8,21 @@ export interface IdleOptions {
    * Largest share of the available processors that others may use, 0 to 1. Default 0.5; 1 turns the
    * condition off.
    */
-  readonly cpu?: number;
+  readonly cpu?: number | undefined;
   /** Smallest share of the available memory that must be free, 0 to 1. Default 0.1. */
-  readonly memoryFree?: number;
+  readonly memoryFree?: number | undefined;
   /**
    * Largest share of the time in which others may wait for disks, 0 to 1. Default 0.5; 1 turns the
    * condition off. Needs Linux with pressure stall information, else it has no effect.
    */
-  readonly diskWait?: number;
+  readonly diskWait?: number | undefined;
   /** Largest delay of the event loop, 1 ms to 1 min. Default 50 ms. */
-  readonly eventLoopDelay?: Duration;
+  readonly eventLoopDelay?: Duration | undefined;
   /**
    * A condition of your own, called once a second: return whether idle tasks may run. An error, or
    * no answer within a second, counts as no.
    */
-  readonly probe?: () => boolean | Promise<boolean>;
+  readonly probe?: (() => boolean | Promise<boolean>) | undefined;
 }
 
 /** {@link IdleOptions}, validated and with all defaults. */

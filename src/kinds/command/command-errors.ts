@@ -18,8 +18,8 @@ export class CommandFailedError extends EtaskError implements FailureHints {
     facts: {
       readonly exitCode?: number | undefined;
       readonly signal?: NodeJS.Signals | undefined;
-      readonly stderr?: string;
-      readonly final?: boolean;
+      readonly stderr?: string | undefined;
+      readonly final?: boolean | undefined;
       readonly cause?: unknown;
     } = {},
   ) {

@@ -67,7 +67,8 @@ export async function commandMethod(
   { agent, folder, clock }: { agent: string; folder: string; clock: Clock },
 ): Promise<AgentMethod> {
   requireKnownKeys("A method", methodOptions, METHOD_OPTIONS);
-  const options = resolveCommandOptions({ name: agent, result: "text", ...methodOptions });
+  const { result = "text" } = methodOptions;
+  const options = resolveCommandOptions({ name: agent, ...methodOptions, result });
   const [name, ...args] = requireCommand(options.command);
   const cwd = resolve(folder, options.cwd ?? ".");
   const { PATH, PYTHONUNBUFFERED = "1" } = commandVariables(options);

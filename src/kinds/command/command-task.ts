@@ -53,7 +53,7 @@ export function commandTask<Parsed = unknown, In = Parsed>(
   runtime?: CommandWorld,
 ): BaseTask<In, CommandOutput>;
 export function commandTask<Parsed, In>(
-  options: CommandTaskOptions<Parsed, In> & { readonly result?: CommandResult },
+  options: CommandTaskOptions<Parsed, In> & { readonly result?: CommandResult | undefined },
   runtime: CommandWorld = { clock: systemClock },
 ): BaseTask<In> {
   requireKnownKeys("The second argument of commandTask", runtime, ["clock"]);

@@ -26,8 +26,8 @@ export class HttpStatusError extends EtaskError implements FailureHints {
       status: number;
       body: string;
       retryAfterMs: number | undefined;
-      final?: boolean;
-      pausesLimit?: boolean | string;
+      final?: boolean | undefined;
+      pausesLimit?: boolean | string | undefined;
     },
   ) {
     super(message);

@@ -30,9 +30,9 @@ export type HttpHeaders = Readonly<Record<string, string | undefined>>;
 export interface HttpTaskOptions<Parsed, Out, In>
   extends Omit<TaskDefinition<Parsed, Out, unknown>, "run" | "progress" | "replay"> {
   /** Checks the input when the task is enqueued and again before the request. */
-  readonly input?: StandardSchemaV1<In, Parsed>;
+  readonly input?: StandardSchemaV1<In, Parsed> | undefined;
   /** Validates the answer and turns it into the result. */
-  readonly output?: StandardSchemaV1<unknown, Out>;
+  readonly output?: StandardSchemaV1<unknown, Out> | undefined;
   /**
    * The URL to call. A constant text may lead to any address. The result of a function, and
    * redirects to another origin, may only lead to public addresses, unless `allowPrivate` permits
@@ -40,32 +40,35 @@ export interface HttpTaskOptions<Parsed, Out, In>
    */
   readonly url: string | ((input: Parsed) => string | URL);
   /** Default `"POST"`. */
-  readonly method?: HttpMethod;
+  readonly method?: HttpMethod | undefined;
   /** Sent to the first origin only, not to other origins after a redirect. */
-  readonly headers?: HttpHeaders | ((input: Parsed) => HttpHeaders | Promise<HttpHeaders>);
+  readonly headers?:
+    | HttpHeaders
+    | ((input: Parsed) => HttpHeaders | Promise<HttpHeaders>)
+    | undefined;
   /**
    * The request body: text and bytes are sent as they are, `undefined` means none, anything else is
    * sent as JSON. Default: the input, for POST, PUT and PATCH.
    */
-  readonly body?: (input: Parsed) => unknown;
+  readonly body?: ((input: Parsed) => unknown) | undefined;
   /**
    * Permits addresses that are not public: all, or a list of hosts (`"intranet"`, `"*.svc.local"`),
    * IP addresses and networks (`"10.1.0.0/16"`). Default `false`.
    */
-  readonly allowPrivate?: boolean | readonly string[];
+  readonly allowPrivate?: boolean | readonly string[] | undefined;
   /** Most redirects that are followed. Default 5, at most 20. */
-  readonly redirects?: number;
+  readonly redirects?: number | undefined;
   /** Largest response body. Default 1 MiB, at most 16 MiB. */
-  readonly responseBytesMax?: ByteSize;
+  readonly responseBytesMax?: ByteSize | undefined;
   /**
    * Longest silence of the server, before and during its answer. Default 5 minutes, at most a day.
    * The option `timeout` limits the whole attempt.
    */
-  readonly responseTimeout?: Duration;
+  readonly responseTimeout?: Duration | undefined;
   /** Signs the body for {@link verifySignature}. */
-  readonly sign?: HttpSignOptions;
+  readonly sign?: HttpSignOptions | undefined;
   /** How to wait after a 202 with a `Location`; `false` treats the 202 as the answer. */
-  readonly poll?: HttpPollOptions | false;
+  readonly poll?: HttpPollOptions | false | undefined;
 }
 
 /** How an HTTP task signs its requests. */
@@ -73,15 +76,15 @@ export interface HttpSignOptions {
   /** The secret shared with the receiver; a function is called for every attempt. */
   readonly secret: string | (() => string | Promise<string>);
   /** Default `"Etask-Signature"`. */
-  readonly header?: string;
+  readonly header?: string | undefined;
 }
 
 /** How an HTTP task waits for a server's background work. */
 export interface HttpPollOptions {
   /** The pause if the server sends no `Retry-After`. Default 2 s, from 50 ms to an hour. */
-  readonly every?: Duration;
+  readonly every?: Duration | undefined;
   /** Longest wait within one attempt. Default an hour, at most 30 days. */
-  readonly max?: Duration;
+  readonly max?: Duration | undefined;
 }
 
 /** {@link HttpTaskOptions}, validated and with all defaults. */

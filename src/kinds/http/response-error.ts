@@ -11,7 +11,7 @@ const BODY_MS_MAX = 1_000;
 /** Options of {@link responseError}. */
 export interface ResponseErrorOptions {
   /** The limit that a 429 or 503 with `Retry-After` pauses; see `FailureHints`. Default: `true`. */
-  readonly pausesLimit?: boolean | string;
+  readonly pausesLimit?: boolean | string | undefined;
 }
 
 /**

@@ -26,7 +26,10 @@ export function verifySignature(
   secret: string | readonly string[],
   header: string | readonly string[] | undefined,
   body: Uint8Array | string,
-  options: { readonly toleranceMs?: Duration; readonly clock?: Pick<Clock, "now"> } = {},
+  options: {
+    readonly toleranceMs?: Duration | undefined;
+    readonly clock?: Pick<Clock, "now"> | undefined;
+  } = {},
 ): boolean {
   requireKnownKeys("verifySignature", options, ["toleranceMs", "clock"]);
   const { toleranceMs: tolerance = TOLERANCE_MS, clock = systemClock } = options;

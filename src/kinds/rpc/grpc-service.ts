@@ -26,14 +26,14 @@ export type GrpcMethod = MethodDefinition<GrpcMessage, GrpcMessage>;
 /** Identifies a gRPC method and the file that defines its service. */
 export interface GrpcServiceOptions {
   /** A `.proto` file. Either this or `descriptor` is required. */
-  readonly proto?: string | URL;
+  readonly proto?: string | URL | undefined;
   /** Further folders in which to look for imports of `proto`. */
-  readonly includeDirs?: readonly string[];
+  readonly includeDirs?: readonly string[] | undefined;
   /**
    * A `FileDescriptorSet` with all imports, or the path of its file, as written by `protoc
    * --descriptor_set_out` and `buf build`.
    */
-  readonly descriptor?: string | URL | Uint8Array;
+  readonly descriptor?: string | URL | Uint8Array | undefined;
   /** The fully qualified service name, such as `fleet.v1.Disks`. */
   readonly service: string;
   readonly method: string;

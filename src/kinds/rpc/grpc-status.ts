@@ -16,7 +16,7 @@ export type GrpcStatusName = Exclude<keyof typeof status, "OK">;
 export type GrpcVerdict = "retry" | "final";
 
 /** Verdicts by status; the others keep their defaults. */
-export type GrpcVerdicts = Readonly<Partial<Record<GrpcStatusName, GrpcVerdict>>>;
+export type GrpcVerdicts = { readonly [Name in GrpcStatusName]?: GrpcVerdict | undefined };
 
 const DEFAULT_VERDICTS: Readonly<Record<GrpcStatusName, GrpcVerdict>> = {
   CANCELLED: "retry",
@@ -49,7 +49,7 @@ export function requireVerdicts(given: unknown = {}): GrpcVerdicts {
   }
   for (const [name, verdict] of Object.entries(given)) {
     requireOneOf("a name in statuses", name, Object.keys(DEFAULT_VERDICTS));
-    requireOneOf(`statuses.${name}`, verdict, ["retry", "final"]);
+    if (verdict !== undefined) requireOneOf(`statuses.${name}`, verdict, ["retry", "final"]);
   }
   return { ...given };
 }

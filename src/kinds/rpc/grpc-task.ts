@@ -26,33 +26,32 @@ export interface GrpcTaskOptions<In, Parsed, Out, Progress>
   extends Omit<TaskDefinition<Parsed, Out, Progress>, "run" | "replay">,
     GrpcServiceOptions {
   /** Checks the input when the task is enqueued and again before the service is called. */
-  readonly input?: StandardSchemaV1<In, Parsed>;
+  readonly input?: StandardSchemaV1<In, Parsed> | undefined;
   /** The address of the service as `host:port`, or a function that computes it from the input. */
   readonly address: string | ((input: Parsed) => string);
   /** Computes the request from the input. Default: the input, which must then be an object. */
-  readonly request?: (input: Parsed, context: TaskContext<Progress>) => GrpcMessage;
+  readonly request?: ((input: Parsed, context: TaskContext<Progress>) => GrpcMessage) | undefined;
   /**
    * For methods that answer with a stream: receives each message as it comes, for example to report
    * progress; the last one is then the answer. Without it the answer is the list of all messages,
    * of which there may be up to 1,000.
    */
-  readonly onMessage?: (message: GrpcMessage, context: TaskContext<Progress>) => void;
+  readonly onMessage?: ((message: GrpcMessage, context: TaskContext<Progress>) => void) | undefined;
   /** Computes the result from the answer, a message or a list of them. Default: the answer. */
-  response?(answer: unknown): Out;
+  readonly response?: { call(answer: unknown): Out }["call"] | undefined;
   /** Sent with the request, besides the trace context and etask's own `etask-*` entries. */
-  readonly metadata?: (
-    input: Parsed,
-    context: TaskContext<Progress>,
-  ) => Readonly<Record<string, string>>;
+  readonly metadata?:
+    | ((input: Parsed, context: TaskContext<Progress>) => Readonly<Record<string, string>>)
+    | undefined;
   /**
    * Longest duration of a call, which is also sent to the service; the call is then cancelled. From
    * 10 ms to 24 days. Default: that of the attempt.
    */
-  readonly deadline?: Duration;
+  readonly deadline?: Duration | undefined;
   /** Which statuses to retry. See the guide for the defaults. */
-  readonly statuses?: GrpcVerdicts;
+  readonly statuses?: GrpcVerdicts | undefined;
   /** Use TLS; `{}` trusts the authorities of Node.js. */
-  readonly tls?: RpcTlsOptions;
+  readonly tls?: RpcTlsOptions | undefined;
 }
 
 const SERVICE_OPTIONS = ["proto", "includeDirs", "descriptor", "service", "method", "address"];
@@ -111,7 +110,9 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
   FIELDS.load().catch(() => {});
   const pool = new ClientPool(tls && readTls(tls));
   const { proto, includeDirs, descriptor, request, onMessage, response, metadata, ...own } = rest;
-  const definition: TaskDefinition<Parsed, Out, Progress> & { input?: StandardSchemaV1 } = {
+  const definition: TaskDefinition<Parsed, Out, Progress> & {
+    input?: StandardSchemaV1 | undefined;
+  } = {
     ...own,
     run: async (input, context) => {
       const at = typeof address === "function" ? address(input) : address;

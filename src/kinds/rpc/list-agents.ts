@@ -37,9 +37,9 @@ export interface AgentView extends AgentFacts {
 /** Options for asking agents. */
 export interface ListAgentsOptions {
   /** For agents with TLS. */
-  readonly tls?: TlsOptions;
+  readonly tls?: TlsOptions | undefined;
   /** How long to wait for an agent's answer. Default 1 s, from 50 ms to 1 min. */
-  readonly within?: Duration;
+  readonly within?: Duration | undefined;
 }
 
 /** All live agents of a store, sorted by name; each is asked for its number of running calls. */

@@ -53,19 +53,19 @@ export interface EmbeddedStoreOptions {
   /** The store's directory, created if missing. It must be local, and hold nothing else. */
   readonly directory: string;
   /** Value of {@link Store.url}. Default: `embedded:` and the absolute directory. */
-  readonly url?: string;
+  readonly url?: string | undefined;
   /** Only with `inline`: a writing thread uses the real clock. */
-  readonly clock?: Clock;
-  readonly random?: Random;
+  readonly clock?: Clock | undefined;
+  readonly random?: Random | undefined;
   /** Write in the calling thread: for callers that never block, such as our own threads. */
-  readonly inline?: boolean;
+  readonly inline?: boolean | undefined;
   /** Minimum age of history before it is removed, 1 000 to 86 400 000 ms. Default 300 000. */
-  readonly historyMs?: number;
+  readonly historyMs?: number | undefined;
   /**
    * Whether to end expired leases and to trim history. Default true; false only if another store
    * object in the same process does it.
    */
-  readonly tend?: boolean;
+  readonly tend?: boolean | undefined;
 }
 
 /**

@@ -280,7 +280,7 @@ export class EtcdStore implements Store, StoreUpkeep {
     }
   }
 
-  async usage(options?: { readonly fresh?: boolean }): Promise<StoreUsage | undefined> {
+  async usage(options?: { readonly fresh?: boolean | undefined }): Promise<StoreUsage | undefined> {
     this.#requireOpen();
     return this.#cluster.usage(options?.fresh === true);
   }

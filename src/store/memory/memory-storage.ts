@@ -50,9 +50,9 @@ export type ChangeListener = (batch: WatchBatch) => void;
 /** Options of a memory storage. */
 export interface MemoryStorageOptions {
   /** Decides when leases expire. Default: the real clock. */
-  readonly clock?: Clock;
+  readonly clock?: Clock | undefined;
   /** Default: those of the embedded store. `{}` gives those of etcd. */
-  readonly limits?: StoreLimits;
+  readonly limits?: StoreLimits | undefined;
 }
 
 /**

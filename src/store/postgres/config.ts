@@ -3,7 +3,9 @@
  * of a `pg` client instead of a URL. It validates the options, and turns them into the same
  * `PostgresLocation` that parsing a URL gives.
  */
+
 import { InvalidOptionsError } from "../../base/errors.ts";
+import type { Optional } from "../../base/values/options.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
 import type { StoreConfig } from "../store-url.ts";
 import {
@@ -56,7 +58,7 @@ const NOT_APPLIED = [
  */
 export interface PostgresConfig
   extends ClientSettings,
-    Partial<Record<(typeof NOT_APPLIED)[number], unknown>> {
+    Optional<Record<(typeof NOT_APPLIED)[number], unknown>> {
   /** A store URL. As in `pg`, it replaces `host`, `port`, `database` and `user`. */
   readonly connectionString?: string | undefined;
   /** The longest wait for a new connection. Default 30 s, at most 10 minutes. */

@@ -61,7 +61,7 @@ function endBefore(text: string, end: number): number {
 /** Which lines of a log to read. */
 export interface LogOptions {
   /** Only lines after this number. Default: all that are kept. */
-  readonly after?: number;
+  readonly after?: number | undefined;
 }
 
 /** One line of a task's log. */

@@ -8,7 +8,7 @@ export interface IfRevision {
    * The revision that the caller has seen: nothing is done if there was a change after it. Progress
    * does not count as a change of a task, nor a run as one of its schedule.
    */
-  readonly ifRevision?: Revision;
+  readonly ifRevision?: Revision | undefined;
 }
 
 /**

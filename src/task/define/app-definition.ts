@@ -9,8 +9,8 @@ import type { RegisteredTask } from "./task.ts";
 
 /** The options of `createApp`. `app/app.ts` adds the other fields, whose types are out of reach. */
 export interface AppDefinition {
-  readonly tasks?: readonly RegisteredTask[];
-  readonly name?: string;
+  readonly tasks?: readonly RegisteredTask[] | undefined;
+  readonly name?: string | undefined;
 }
 
 /**

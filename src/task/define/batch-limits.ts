@@ -12,7 +12,7 @@ export interface BatchOptions {
   /** The largest number of tasks in one call of the handler, from 1 to 1,000. */
   readonly size: number;
   /** How long the first task waits for others at most, from 0 to 10 minutes. Default 100 ms. */
-  readonly wait?: Duration;
+  readonly wait?: Duration | undefined;
 }
 
 /** {@link BatchOptions} after validation, with the default filled in. */

@@ -13,25 +13,25 @@ export interface CallbackOptions<Value = unknown> {
    * Ends the wait with `undefined` at this date, or after this duration, which counts from the call
    * of `ctx.callback`. At most 10 years. Default: no limit.
    */
-  readonly timeout?: Duration | Instant;
+  readonly timeout?: Duration | Instant | undefined;
   /** Reports the wait as a finding after this time, without ending it. From 1 s to 10 years. */
-  readonly warnAfter?: Duration;
+  readonly warnAfter?: Duration | undefined;
   /**
    * The schema of the value. A value that does not match is refused, and the wait stays open. The
    * schema's output must be JSON.
    */
-  readonly schema?: StandardSchemaV1<unknown, Value>;
+  readonly schema?: StandardSchemaV1<unknown, Value> | undefined;
 }
 
-/** One wait of a workflow. */
-export interface Callback<Value = unknown> {
+/** One wait of a workflow. `TimedOut` is `never` if it has no timeout. */
+export interface Callback<Value = unknown, TimedOut = undefined> {
   /** A secret for `app.callbacks.complete`. It is safe in a URL, and the same in every replay. */
   readonly token: string;
   /**
    * The value, `true` if there is none; `undefined` if the timeout passes first. A call after the
    * callback has lost a `ctx.race` pauses the workflow.
    */
-  result(): Promise<Value | undefined>;
+  result(): Promise<Value | TimedOut>;
 }
 
 /** Why a callback could not be completed with a token. */

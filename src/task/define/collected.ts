@@ -48,7 +48,9 @@ export interface CollectedDefinition<Item, Progress = unknown>
     "run" | "onFailed" | "unique" | "throttle" | "debounce"
   > {
   /** Runs with the items of a list that has failed or expired. */
-  onFailed?(failed: FailedTask<Item[]>, context: TaskContext): unknown;
+  readonly onFailed?:
+    | { call(failed: FailedTask<Item[]>, context: TaskContext): unknown }["call"]
+    | undefined;
 }
 
 /** A task from {@link collected}. Callers pass an `In`, and the handler gets a list of `Item`. */
@@ -58,12 +60,17 @@ export type CollectedTask<In, Out = unknown, Progress = unknown, Item = In> = {
   delay(item: In, options?: ItemOptions, wait?: WaitOptions): Promise<TaskHandle<Out, Progress>>;
   /** A task with other options, or with code around the handler. It collects in the same way. */
   derive<NewOut = Out>(
-    extension: Partial<CollectedDefinition<Item, Progress>> & {
-      run?(
-        base: Handler<Item[], Out, Progress>,
-        items: Item[],
-        context: TaskContext<Progress>,
-      ): ReturnType<Handler<Item[], NewOut, Progress>>;
+    extension: Omit<CollectedDefinition<Item, Progress>, "name"> & {
+      readonly name?: string | undefined;
+      readonly run?:
+        | {
+            call(
+              base: Handler<Item[], Out, Progress>,
+              items: Item[],
+              context: TaskContext<Progress>,
+            ): ReturnType<Handler<Item[], NewOut, Progress>>;
+          }["call"]
+        | undefined;
     },
   ): CollectedTask<In, NewOut, Progress, Item>;
 } & BaseTask<In, Out, Progress>;
@@ -73,7 +80,9 @@ export type CollectedDeclaration<In, Out, Progress = unknown, Item = In, Returne
   /** Returns the definition to list in the worker's app. */
   implement(implementation: {
     readonly run: Handler<Item[], Returned, Progress>;
-    onFailed?(failed: FailedTask<Item[]>, context: TaskContext): unknown;
+    readonly onFailed?:
+      | { call(failed: FailedTask<Item[]>, context: TaskContext): unknown }["call"]
+      | undefined;
   }): CollectedTask<In, Out, Arrived<Progress>, Item>;
 } & CollectedTask<In, Out, Arrived<Progress>, Item>;
 

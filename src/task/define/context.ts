@@ -78,7 +78,7 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `cost` is a number from 0.
    */
-  setCost(cost: number, options?: { readonly limit?: string }): void;
+  setCost(cost: number, options?: { readonly limit?: string | undefined }): void;
   /** The app whose worker runs the task. */
   readonly app: HandlerApp;
   /** The app's store, for data that the task keeps there. */

@@ -26,13 +26,15 @@ export interface TaskDefinition<In, Out, Progress>
     KeyedOptions<In> {
   readonly name: string;
   /** Schema of the detail that `ctx.progress` takes; only its type is used. */
-  readonly progress?: StandardSchemaV1<unknown, Progress>;
+  readonly progress?: StandardSchemaV1<unknown, Progress> | undefined;
   run(input: In, context: TaskContext<Progress>): Promise<Out | Directive> | Out | Directive;
   /**
    * Runs when the task has ended as failed or expired, for whatever reason. It is a task of its own
    * with retries, so it may run more than once.
    */
-  onFailed?(failed: FailedTask<In>, context: TaskContext): unknown;
+  readonly onFailed?:
+    | { call(failed: FailedTask<In>, context: TaskContext): unknown }["call"]
+    | undefined;
 }
 
 /**
@@ -43,14 +45,17 @@ export interface TaskDefinition<In, Out, Progress>
 export interface HintedDefinition<In, Out, Progress>
   extends Omit<TaskDefinition<In, Out, Progress>, keyof KeyedOptions | "retry">,
     KeyedOptions<In & UntypedInput<In>> {
-  readonly retry?: Omit<RetryOptions, "backoff"> & {
-    readonly backoff?:
-      | NonNullable<RetryOptions["backoff"]>
-      | {
-          readonly type: { "write retry: { backoff: 'exponential', delay: '1s' }": never };
-          readonly delay?: unknown;
-        };
-  };
+  readonly retry?:
+    | (Omit<RetryOptions, "backoff"> & {
+        readonly backoff?:
+          | NonNullable<RetryOptions["backoff"]>
+          | {
+              readonly type: { "write retry: { backoff: 'exponential', delay: '1s' }": never };
+              readonly delay?: unknown;
+            }
+          | undefined;
+      })
+    | undefined;
 }
 
 /**
@@ -68,19 +73,27 @@ export interface TaskExtension<Base, In, Out, Progress, More>
     Pick<StrictOptions, "replay">,
     KeyedOptions<In> {
   /** Default: the name of the base task; an app can then have only one of the two. */
-  readonly name?: string;
+  readonly name?: string | undefined;
   /** Schema of the detail that `ctx.progress` takes; only its type is used. */
-  readonly progress?: StandardSchemaV1<unknown, Progress>;
+  readonly progress?: StandardSchemaV1<unknown, Progress> | undefined;
   /** Replaces the handler of the base task, which it can call as `base`. */
-  run?(
-    base: Base,
-    input: In,
-    context: TaskContext<Progress>,
-  ): Promise<Out | Directive> | Out | Directive;
+  readonly run?:
+    | {
+        call(
+          base: Base,
+          input: In,
+          context: TaskContext<Progress>,
+        ): Promise<Out | Directive> | Out | Directive;
+      }["call"]
+    | undefined;
   /** See {@link BaseTask.mapError}; it gets the error that the base task's `mapError` returned. */
-  mapError?(error: unknown, context: TaskContext<Progress>): unknown;
+  readonly mapError?:
+    | { call(error: unknown, context: TaskContext<Progress>): unknown }["call"]
+    | undefined;
   /** Replaces the hook of the base task; see {@link BaseTask.onFailed}. */
-  onFailed?(failed: FailedTask<In>, context: TaskContext): unknown;
+  readonly onFailed?:
+    | { call(failed: FailedTask<In>, context: TaskContext): unknown }["call"]
+    | undefined;
   /** See {@link BaseTask.methods}; they are added to those of the base task. */
-  methods?(handle: TaskHandle<Out, Progress>): More;
+  readonly methods?: { call(handle: TaskHandle<Out, Progress>): More }["call"] | undefined;
 }

@@ -18,8 +18,8 @@ import type { StreamOptions, StreamReader, TaskStream } from "./stream.ts";
 /** Limits of a wait; the first one reached ends the wait, never the task. */
 export interface WaitOptions {
   /** Default: no limit. From 1 ms to 24 days. */
-  readonly timeout?: Duration;
-  readonly signal?: AbortSignal;
+  readonly timeout?: Duration | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of `ask`. */
@@ -60,7 +60,7 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
   /** The task as it is now. @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it was removed. */
   state(): Promise<TaskView<Progress>>;
   /** The task now and after each change, until it ends or `signal` aborts. */
-  watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<TaskView<Progress>>;
+  watch(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<TaskView<Progress>>;
   /** The newest 128 KiB of what its attempts logged, in order. */
   log(options?: LogOptions): Promise<LogPage>;
   /** The events of one of its streams, from the beginning or a cursor, until the task has ended. */
@@ -135,7 +135,7 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
    */
   retry(options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
   retry(
-    options?: ManualRetryOptions & { dryRun?: false },
+    options?: ManualRetryOptions & { dryRun?: false | undefined },
   ): Promise<TaskHandle<Out, Progress> & Pick<RetryPlan, "warnings">>;
   retry(
     options?: RetryPlanOptions,

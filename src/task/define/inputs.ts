@@ -22,7 +22,7 @@ export function isSource(inputs: unknown): boolean {
 
 /** The name and queue to report for a `delayMany` before any of its inputs has been read. */
 export function nameAndQueueOf(
-  { name, queue = DEFAULT_QUEUE }: { readonly name: string; readonly queue?: string },
+  { name, queue = DEFAULT_QUEUE }: { readonly name: string; readonly queue?: string | undefined },
   options: OptionsOfEach<never> | undefined,
 ): EnqueuedKind {
   const queueOfCall = typeof options === "function" ? undefined : options?.queue;

@@ -20,12 +20,12 @@ export interface IsolateOptions {
    * (at least 32 MiB), or all memory of a process (at least 192 MiB). Default: the worker's
    * `isolation.memory`, which is 512 MiB unless you set it.
    */
-  readonly memory?: ByteSize;
+  readonly memory?: ByteSize | undefined;
   /**
    * The module that exports the task: `import.meta.url` there, or an absolute path. Default: the
    * one in which the task was defined.
    */
-  readonly module?: string;
+  readonly module?: string | undefined;
 }
 
 /** {@link IsolateOptions} of a task that does not run inline, checked. */

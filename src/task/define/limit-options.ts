@@ -53,37 +53,37 @@ export interface LimitOptions<In = never> {
    * returns `undefined`, the limit does not apply. In a call, it is a string. 1 to 2,000
    * characters. Default: all tasks count together.
    */
-  readonly key?: KeyOf<In>;
+  readonly key?: KeyOf<In> | undefined;
   /**
    * The limit's name, by which several task types share it: 1 to 100 ASCII letters, digits and
    * `_ . -`. Default: the task's name.
    */
-  readonly across?: string;
+  readonly across?: string | undefined;
   /**
    * How many tasks may run at once, from 1 to 1,000. A task that sleeps or waits for a retry does
    * not count.
    */
-  readonly running?: number;
+  readonly running?: number | undefined;
   /**
    * How many tasks may have started and not ended, from 1 to 1,000. A task that sleeps or waits for
    * a retry counts.
    */
-  readonly unfinished?: number;
+  readonly unfinished?: number | undefined;
   /**
    * How many attempts may start within a period, as in `"100/min"`. The number is from 1 to 1,000,
    * or with `cost` up to 1,000,000,000,000. The period is from 100 ms to 1 day.
    */
-  readonly starts?: string;
+  readonly starts?: string | undefined;
   /**
    * Makes `starts` a budget, in which each start counts this much, such as its tokens: a number
    * from 0 to 1,000,000,000,000, or a function that derives it from the input. It is rounded up.
    */
-  readonly cost?: number | ((input: In) => number);
+  readonly cost?: number | ((input: In) => number) | undefined;
   /**
    * Keys take turns, and each starts this many tasks in a row, from 1 to 1,000. It needs a `key`,
    * and does not limit how many tasks run.
    */
-  readonly ready?: number;
+  readonly ready?: number | undefined;
 }
 
 /** The limits of a definition or an enqueue; `false` means none. */
@@ -208,7 +208,7 @@ export function requireCost(option: string, cost: unknown, advice = ""): number 
 /** The checked arguments of `ctx.setCost`. */
 export interface RealCost {
   readonly cost: number;
-  readonly limit?: string;
+  readonly limit?: string | undefined;
 }
 
 /**

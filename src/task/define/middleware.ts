@@ -106,16 +106,27 @@ export interface Middleware {
    * headers that a task has already are not replaced. `next(headers, { tags })` also adds tags. It
    * rejects as the call does. To refuse the call, throw without calling `next`.
    */
-  enqueue?(
-    call: EnqueueCall,
-    next: (headers?: MoreHeaders, options?: MoreOptions) => Promise<Enqueued>,
-  ): unknown;
+  readonly enqueue?:
+    | {
+        call(
+          call: EnqueueCall,
+          next: (headers?: MoreHeaders, options?: MoreOptions) => Promise<Enqueued>,
+        ): unknown;
+      }["call"]
+    | undefined;
   /**
    * Runs around each attempt. `next(headers)` starts it; these headers replace those of the same
    * names in `ctx.headers`. It resolves when the outcome is recorded, and never rejects. If the
    * middleware throws without calling `next`, the attempt fails.
    */
-  run?(attempt: AttemptCall, next: (headers?: MoreHeaders) => Promise<AttemptReport>): unknown;
+  readonly run?:
+    | {
+        call(
+          attempt: AttemptCall,
+          next: (headers?: MoreHeaders) => Promise<AttemptReport>,
+        ): unknown;
+      }["call"]
+    | undefined;
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) when it is not a middleware. */

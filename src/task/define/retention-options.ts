@@ -9,9 +9,9 @@ export interface RetentionOptions {
    * How long a task is kept after its success, from 0 to 10 years. Default 1 h, or 4 days if
    * the call gave an `id` and the queue has no `keep`.
    */
-  readonly succeeded?: Duration;
+  readonly succeeded?: Duration | undefined;
   /** How long a task is kept after any other end, from 0 to 10 years. Default 7 days. */
-  readonly failed?: Duration;
+  readonly failed?: Duration | undefined;
 }
 
 /** The default retention. */

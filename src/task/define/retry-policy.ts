@@ -28,27 +28,27 @@ export interface StoredRetryOptions {
    * The number of attempts, including the first, from 1 to 1,000. Default: those of the next policy
    * in the order step, call, definition, queue; or else 1, which means no retry.
    */
-  readonly attempts?: number;
+  readonly attempts?: number | undefined;
   /**
    * How the pause grows, up to `max`. `"immediate"`: no pause; `"constant"`: always `delay`;
    * `"linear"`: `delay`, then two and three times that; `"exponential"` (the default): `delay`,
    * then two and four times that.
    */
-  readonly backoff?: Backoff;
+  readonly backoff?: Backoff | undefined;
   /** The first pause, from 0 to 1 day. Default 1 s. */
-  readonly delay?: Duration;
+  readonly delay?: Duration | undefined;
   /** The longest pause, from 0 to 30 days. Default 1 h, or `delay` if that is longer. */
-  readonly max?: Duration;
+  readonly max?: Duration | undefined;
   /**
    * How much each pause is shortened at random: not at all (`"none"`), by up to half (`"half"`), or
    * by up to all of it (`"full"`). Default `"half"` for exponential pauses, `"none"` for others.
    */
-  readonly jitter?: Jitter;
+  readonly jitter?: Jitter | undefined;
   /**
    * Names or codes of errors that are not retried, at most 32. A call or step that leaves it out
    * keeps those of the definition.
    */
-  readonly noRetry?: readonly string[];
+  readonly noRetry?: readonly string[] | undefined;
 }
 
 /** A class of errors. */
@@ -60,14 +60,14 @@ export interface RetryOptions extends Omit<StoredRetryOptions, "backoff" | "noRe
    * May also be a function, which gets the number of the failed attempt, from 1, and its error. It
    * returns the next pause, from 0 to 30 days.
    */
-  readonly backoff?: Backoff | ((attempt: number, error: unknown) => Duration);
+  readonly backoff?: Backoff | ((attempt: number, error: unknown) => Duration) | undefined;
   /** May list classes of errors, as well as up to 32 names or codes, that are not retried. */
-  readonly noRetry?: readonly (string | ErrorClass)[];
+  readonly noRetry?: readonly (string | ErrorClass)[] | undefined;
   /**
    * A function that gets the error, and returns `true` to retry or `false` to fail. It is called
    * before the other options are considered, and must not be `async`.
    */
-  readonly retryIf?: (error: unknown) => boolean;
+  readonly retryIf?: ((error: unknown) => boolean) | undefined;
 }
 
 /** A definition's policy: the part that can be stored, and its functions and classes. */

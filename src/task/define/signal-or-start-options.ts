@@ -7,7 +7,7 @@ export interface SignalOrStartOptions extends Pick<DelayOptions, OptionFor<"star
   /** The id of the task. */
   readonly id: string;
   /** 1 to 200 characters. A task accepts a signal only once with the same id, across its runs. */
-  readonly signalId?: string;
+  readonly signalId?: string | undefined;
 }
 
 const OPTIONS = [...optionsFor("start"), "signalId"];

@@ -35,7 +35,7 @@ export function defineSignal<Value = void, Answer = unknown>(
 /** Options for sending a signal. */
 export interface SendSignalOptions extends ActionOptions {
   /** 1 to 200 characters. A task accepts a signal of one name only once with the same id. */
-  readonly id?: string;
+  readonly id?: string | undefined;
   /** An open transaction. The signal is sent after it commits. */
   readonly tx?: object | undefined;
 }

@@ -23,14 +23,14 @@ export interface UndoOptions<Out = unknown> {
    * Called with the step's result if the workflow fails for good, is cancelled or runs out of time,
    * or if the step's branch loses a race. It runs like the function of a step.
    */
-  undo?(result: Out, step: UndoContext): unknown;
+  readonly undo?: { call(result: Out, step: UndoContext): unknown }["call"] | undefined;
   /**
    * With `true`, `undo` is also called if the step has failed or was interrupted. It then gets
    * `undefined` as the result. Default false.
    */
-  readonly undoIfUnsure?: false;
+  readonly undoIfUnsure?: false | undefined;
   /** The retry policy of `undo`. Default: the `retry` option of this call, else the workflow's. */
-  readonly undoRetry?: StoredRetryOptions;
+  readonly undoRetry?: StoredRetryOptions | undefined;
 }
 
 /** How a step is undone that may have had its effect although it has no result. */
@@ -52,21 +52,21 @@ export interface UndoContext extends StepContext {
 /** Options of a function that runs as a step. */
 export interface StepOptions<Out = unknown> extends UndoOptions<Out> {
   /** The retry policy of this step. It holds no functions. Default: the workflow's `retry`. */
-  readonly retry?: StoredRetryOptions;
+  readonly retry?: StoredRetryOptions | undefined;
   /** The time limit of each try, from 10 ms to 24 days. Default: the workflow's `timeout`. */
-  readonly timeout?: Duration | TimeoutOptions;
+  readonly timeout?: Duration | TimeoutOptions | undefined;
   /**
    * The estimated cost of each try, which is charged to the task's budgets. No try starts while one
    * of them is overdrawn or paused. Does nothing without a budget, or for NaN.
    */
-  readonly cost?: number;
+  readonly cost?: number | undefined;
   /** Allows a result of 1 MiB, even if the app's `payloadBytesMax` is less. Default false. */
-  readonly largeResult?: boolean;
+  readonly largeResult?: boolean | undefined;
   /**
    * For renaming a step: up to 10 other names under which a release of your code has recorded it. A
    * workflow that has recorded one of them keeps that step, with its result, its `id` and its undo.
    */
-  readonly formerly?: readonly string[];
+  readonly formerly?: readonly string[] | undefined;
 }
 
 /** What the function of a step gets. */
@@ -83,7 +83,7 @@ export interface StepContext {
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `cost` is a number from 0.
    */
-  setCost(cost: number, options?: { readonly limit?: string }): void;
+  setCost(cost: number, options?: { readonly limit?: string | undefined }): void;
 }
 
 /** The winner of a race of named branches, as a union that `name` discriminates. */
@@ -97,28 +97,28 @@ export type RaceWinner<Branches extends Readonly<Record<string, () => unknown>>>
 /** Options of a task that runs as a step; all others come from its definition. */
 export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
   /** The name of the step. Default: that of the task. */
-  readonly as?: string;
+  readonly as?: string | undefined;
   /**
    * `false` runs a task without the `unique`, `throttle` or `debounce` of its definition. They
    * cannot apply to a child, so without this such a task pauses the workflow.
    */
-  readonly unique?: false;
+  readonly unique?: false | undefined;
   /**
    * For renaming a step: up to 10 other names under which a release of your code has recorded it,
    * with the same task. A workflow that has recorded one of them keeps that step, with its child
    * tasks and its undo.
    */
-  readonly formerly?: readonly string[];
+  readonly formerly?: readonly string[] | undefined;
   /**
    * With `true`, the readers of a stream of this workflow also get the child's stream of that name.
    * Default false.
    */
-  readonly streams?: boolean;
+  readonly streams?: boolean | undefined;
   /**
    * Allows the child an input and a result of 1 MiB, even if `payloadBytesMax` is less. Default
    * false.
    */
-  readonly largeResult?: boolean;
+  readonly largeResult?: boolean | undefined;
 }
 
 /** Options of many tasks that run as one step. */
@@ -127,14 +127,14 @@ export interface MapOptions extends Omit<RunOptions, "streams" | "largeResult"> 
    * Number of inputs per task, 1 to 10,000. The task handles them one after the other, as if each
    * had a task of its own; for short work this costs far less. Default 1.
    */
-  readonly chunk?: number;
+  readonly chunk?: number | undefined;
   /** How many tasks may wait or run at the same time, 1 to 10,000. Default 10,000. */
-  readonly open?: number;
+  readonly open?: number | undefined;
   /**
    * `"stop"`, the default: after a failure no more tasks start, and the step fails when the running
    * ones have ended. `"collect"`: all tasks run, and the results include the failures.
    */
-  readonly failures?: "stop" | "collect";
+  readonly failures?: "stop" | "collect" | undefined;
 }
 
 /** The results of many tasks, which are read page by page. */
@@ -149,17 +149,21 @@ export interface StepResults<Out> extends AsyncIterable<Out> {
   failures(): AsyncIterable<StepFailedError>;
 }
 
+// An overload with a timeout comes first, so that a timeout of the type `any` counts as one.
+type WithTimeout = { readonly timeout: Duration | Instant };
+type NoTimeout = { readonly timeout?: undefined };
+
 /** Options of a wait for a signal. */
 export interface SignalOptions {
   /**
    * Ends the wait with `undefined` if no signal has come within this duration, or by this date. At
    * most 10 years; a negative duration is over at once. Default: no limit.
    */
-  readonly timeout?: Duration | Instant;
+  readonly timeout?: Duration | Instant | undefined;
   /** Reports the wait as a finding after this time, without ending it. From 1 s to 10 years. */
-  readonly warnAfter?: Duration;
+  readonly warnAfter?: Duration | undefined;
   /** The name of the step. Default: that of the signal. */
-  readonly as?: string;
+  readonly as?: string | undefined;
 }
 
 /**
@@ -238,6 +242,13 @@ export interface TaskSteps {
    * Waits for a signal and returns its value, `true` if it has none; `undefined` if the timeout
    * passes first.
    */
+  waitFor<Value>(
+    signal: Signal<Value>,
+    options: SignalOptions & WithTimeout,
+  ): Promise<Heard<Value> | undefined>;
+  /** Waits for a signal, however long that takes, and returns its value, `true` if it has none. */
+  waitFor<Value>(signal: Signal<Value>, options?: SignalOptions & NoTimeout): Promise<Heard<Value>>;
+  /** The same for options that may have a timeout. The result is `undefined` if it passes first. */
   waitFor<Value>(signal: Signal<Value>, options?: SignalOptions): Promise<Heard<Value> | undefined>;
   /**
    * Answers the last signal of that name that the handler has received, or the one of the wait
@@ -248,12 +259,22 @@ export interface TaskSteps {
   answer<Answer>(
     signal: Signal<unknown, Answer>,
     answer: NoInfer<Answer> | Error,
-    options?: { readonly as?: string },
+    options?: { readonly as?: string | undefined },
   ): void;
   /**
    * Opens a wait that only the holder of its `token` can complete, once, with
    * `app.callbacks.complete`. Pass the token on in a step, then await `result()`.
    */
+  callback<Value = unknown>(
+    name: string,
+    options: CallbackOptions<Value> & WithTimeout,
+  ): Promise<Callback<Heard<Value>>>;
+  /** Opens a wait without a timeout, which only the holder of its `token` can complete. */
+  callback<Value = unknown>(
+    name: string,
+    options?: CallbackOptions<Value> & NoTimeout,
+  ): Promise<Callback<Heard<Value>, never>>;
+  /** The same for options that may have a timeout. */
   callback<Value = unknown>(
     name: string,
     options?: CallbackOptions<Value>,

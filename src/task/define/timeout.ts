@@ -13,12 +13,12 @@ export interface TimeoutOptions {
    * After this time, `ctx.signal` aborts with the reason `"timeout"`. From 10 ms to 24 days.
    * Default: no soft limit.
    */
-  readonly soft?: Duration;
+  readonly soft?: Duration | undefined;
   /**
    * After this time, the attempt has failed, whatever the handler does. From 10 ms to 24 days, and
    * not less than `soft`. Default: 10 s after `soft`.
    */
-  readonly hard?: Duration;
+  readonly hard?: Duration | undefined;
 }
 
 const MS_MIN = 10;

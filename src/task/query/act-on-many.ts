@@ -46,15 +46,15 @@ const CHANGES_AT_ONCE = 64;
 /** Options for a change of many tasks. */
 export interface ManyOptions extends Pinned {
   /** Only report which tasks would be changed. Default false. */
-  readonly dryRun?: boolean;
+  readonly dryRun?: boolean | undefined;
   /** Most tasks to change. Default: all that match. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** Continues an earlier call: the cursor of its report or of its last progress. */
-  readonly cursor?: string;
+  readonly cursor?: string | undefined;
   /** Called after each page of tasks. */
-  readonly onProgress?: (progress: ManyProgress) => void;
+  readonly onProgress?: ((progress: ManyProgress) => void) | undefined;
   /** Ends the call early; changes already made stay. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Progress of a change of many tasks. */

@@ -41,8 +41,8 @@ export interface Query extends OrderedListing {
 
 /** The size and start of a page. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
 export function pagingOf(options: {
-  readonly limit?: number;
-  readonly cursor?: string;
+  readonly limit?: number | undefined;
+  readonly cursor?: string | undefined;
 }): Pick<Query, "limit" | "cursor"> {
   return { limit: requireInteger("limit", options.limit ?? 100, 1, 1_000), cursor: options.cursor };
 }

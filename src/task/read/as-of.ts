@@ -32,7 +32,7 @@ export type PastMoment = Revision | Instant | Duration;
 /** The option of reads that can show the past. */
 export interface AtOption {
   /** Default: now. The store's history reaches back for some minutes. */
-  readonly at?: PastMoment;
+  readonly at?: PastMoment | undefined;
 }
 
 const HEARTBEAT = heartbeatKey(PREFIX.task);

@@ -6,16 +6,16 @@ import { RUNNER_BYTES_MAX, RUNNER_BYTES_MIN } from "../../task/define/isolate.ts
 /** Options for the *runners*: the threads and processes that run isolated tasks. */
 export interface IsolationOptions {
   /** Memory limit of a runner whose task sets none, 192 MiB to 64 GiB. Default 512 MiB. */
-  readonly memory?: ByteSize;
+  readonly memory?: ByteSize | undefined;
   /** Number of attempts after which a runner is replaced, 1 to 1,000,000. Default 1,000. */
-  readonly attemptsMax?: number;
+  readonly attemptsMax?: number | undefined;
   /**
    * Memory use after an attempt above which a runner is replaced, up to 64 GiB. Default: 3/4 of its
    * limit.
    */
-  readonly recycleMemory?: ByteSize;
+  readonly recycleMemory?: ByteSize | undefined;
   /** Time without work after which a runner is ended, 0 to 1 day. Default 1 minute. */
-  readonly idle?: Duration;
+  readonly idle?: Duration | undefined;
 }
 
 /** {@link IsolationOptions}, validated and with all defaults. */

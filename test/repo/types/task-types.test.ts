@@ -188,9 +188,9 @@ test("types: a signal without a value is heard as true", () => {
   checked(async () => {
     const ctx = {} as TaskContext;
     const heard = ctx.waitFor(defineSignal("go"));
-    expectTypeOf(heard).resolves.toEqualTypeOf<true | undefined>();
+    expectTypeOf(heard).resolves.toEqualTypeOf<true>();
     const at = ctx.waitFor(defineSignal<{ at: Date }>("due"));
-    expectTypeOf(at).resolves.toEqualTypeOf<{ at: string } | undefined>();
+    expectTypeOf(at).resolves.toEqualTypeOf<{ at: string }>();
   });
 });
 

@@ -80,7 +80,7 @@ const BY_COLUMN: Readonly<
     {
       ...{ name: "signalOrStart", given: "start" },
       enqueue: ({ task, input, options }) =>
-        task.signalOrStart(input, go, undefined, { id: task.name, ...options }),
+        task.signalOrStart(input, go, undefined, { ...options, id: options.id ?? task.name }),
     },
   ],
   schedule: [{ name: "a schedule", given: "schedule", enqueue: (c) => schedule(c, c.shop.app) }],

@@ -71,7 +71,9 @@ const NO_MAP_STREAMS =
   "ctx.map cannot show the streams of its tasks. Start each task with " +
   "ctx.run(task, input, { as, streams: true }), and await them with ctx.all.";
 
-type UncheckedOptions = Omit<StepOptions, "undoIfUnsure"> & { readonly undoIfUnsure?: boolean };
+type UncheckedOptions = Omit<StepOptions, "undoIfUnsure"> & {
+  readonly undoIfUnsure?: boolean | undefined;
+};
 
 /** What only some kinds of steps have. */
 interface RequestOptions {
