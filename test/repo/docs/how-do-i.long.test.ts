@@ -1,7 +1,7 @@
 /** The recipes of "How do I…" do what the page says, in virtual time. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { createApp, type TaskView } from "../../../src/index.ts";
 import type * as Testing from "../../../src/testing/index.ts";
 import { SETUPS } from "../../stores/postgres/setups.ts";
@@ -13,11 +13,13 @@ import { writeProject } from "./project.ts";
 failOnMistakes();
 
 const PAGE = "docs/guides/how-do-i.md";
+const WORKFLOWS = "docs/guides/workflows.md";
 
 let folder: string;
 
 beforeAll(async () => {
-  const project = await writeProject(readPages().filter(({ path }) => path === PAGE));
+  const pages = readPages().filter(({ path }) => path === PAGE || path === WORKFLOWS);
+  const project = await writeProject(pages);
   folder = join(project.folder, PAGE);
   // The same copy of etask as the recipes get.
   const kit = 'export * from "etask/testing"; export { createApp } from "etask";';
@@ -86,6 +88,102 @@ test.each([
   await t.until(task.result());
   expect(minuteOf((await task.state()).startedAt)).toBe(noon);
   expect((await t.app.schedules.list()).items).toEqual([]);
+});
+
+// From here, 215 days have both clock changes and a February.
+const AUTUMN = "2026-10-01T00:00Z";
+
+const inBerlin = (ms: number) =>
+  Temporal.Instant.fromEpochMilliseconds(ms)
+    .toZonedDateTimeISO("Europe/Berlin")
+    .toString({ smallestUnit: "minute", timeZoneName: "never" });
+
+test("how do I: run every second Monday, also across a year with 53 weeks", async () => {
+  const { payroll, mondays } = await load("fortnightly");
+  const paid: string[] = [];
+  const task = payroll.derive({
+    async run(base: (...args: unknown[]) => unknown, ...args: unknown[]) {
+      if ((await base(...args)) === "paid") paid.push(inBerlin(t.clock.now()));
+    },
+  });
+  const t = await start({ tasks: [task], schedules: [mondays] }, AUTUMN);
+  await t.skip("215d");
+  const summer = (days: string) => days.split(" ").map((day) => `${day}T09:00+02:00`);
+  const winter = (days: string) => days.split(" ").map((day) => `${day}T09:00+01:00`);
+  expect(paid.splice(0)).toEqual([
+    ...summer("2026-10-05 2026-10-19"),
+    ...winter("2026-11-02 2026-11-16 2026-11-30 2026-12-14 2026-12-28 2027-01-11 2027-01-25"),
+    ...winter("2027-02-08 2027-02-22 2027-03-08 2027-03-22"),
+    ...summer("2027-04-05 2027-04-19 2027-05-03"),
+  ]);
+  // A run by hand is not skipped.
+  await t.app.schedules.trigger("payroll");
+  await t.skip("1m");
+  expect(paid).toHaveLength(1);
+});
+
+test("how do I: run every second Monday, beginning with the one that the recipe names", async () => {
+  const { payroll, mondays } = await load("fortnightly");
+  const t = await start({ tasks: [payroll], schedules: [mondays] }, "2029-12-31T08:30Z");
+  const results = [];
+  for (let week = 0; week < 3; week += 1) {
+    await t.skip("7d");
+    results.push((await t.enqueued(payroll)).at(-1)?.result);
+  }
+  expect(results).toEqual(["paid", "skipped", "paid"]);
+});
+
+/** Starts the billing recipe, whose provider refuses the first `failures` charges. */
+async function startBillingApp(now: string, failures = 0) {
+  const recipe = await load("billing");
+  const t = await start({ tasks: [recipe.billing] }, now);
+  const charges: string[] = [];
+  const provider = vi.spyOn(console, "log").mockImplementation((line) => {
+    charges.push(`${line} at ${inBerlin(t.clock.now())}`);
+    if (charges.length <= failures) throw new Error("The provider is down.");
+  });
+  onTestFinished(() => provider.mockRestore());
+  return { ...recipe, t, charges };
+}
+
+test("how do I: bill every month, through deploys, until it is stopped", async () => {
+  const { t, charges, startBilling, stopBilling } = await startBillingApp("2027-08-01T00:00Z");
+  for (let month = 0; month < 9; month += 1) {
+    await startBilling("s1", "2027-08-31T09:00[Europe/Berlin]");
+    await t.skip("31d");
+    await t.restart();
+  }
+  await stopBilling("s1");
+  await t.skip("62d");
+  const days = "2027-08-31+02 2027-09-30+02 2027-10-31+01 2027-11-30+01 2027-12-31+01";
+  const more = "2028-01-31+01 2028-02-29+01 2028-03-31+02 2028-04-30+02";
+  const expected = `${days} ${more}`.split(" ").map((each) => {
+    const [day, hours] = each.split("+");
+    return `charged s1:${day} at ${day}T09:00+${hours}:00`;
+  });
+  expect(charges).toEqual(expected);
+});
+
+test("how do I: bill an old subscription, and repeat a charge under the same key", async () => {
+  const { t, charges, startBilling } = await startBillingApp("2027-03-01T00:00Z", 1);
+  await startBilling("s1", "2026-10-31T09:00[Europe/Berlin]", 4);
+  await t.skip("40d");
+  expect(charges.map((line: string) => line.split(" ")[1])).toEqual([
+    "s1:2027-02-28",
+    "s1:2027-02-28",
+    "s1:2027-03-31",
+  ]);
+  expect(charges.at(-1)).toContain("at 2027-03-31T09:00+02:00");
+});
+
+test("how do I: get a Date from a step, also in a replay", async () => {
+  const { trial } = await load("../workflows.md/trial");
+  const t = await start({ tasks: [trial] }, "2030-10-01T00:00Z");
+  const task = await trial.delay("anna");
+  await t.skip("182d");
+  await t.restart();
+  expect(await t.until(task.result())).toBe("ended in 2031");
+  expect(inBerlin(t.clock.now())).toBe("2031-04-01T09:00+02:00");
 });
 
 test.each([
