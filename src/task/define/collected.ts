@@ -33,7 +33,7 @@ export interface CollectOptions<Item> {
 
 /** The options of one item. All others would apply to its whole list. */
 export interface ItemOptions {
-  /** Names the item, not a task. For four days, a call with the same id adds nothing. */
+  /** Names the item, not a task. For four days, a call with its id and key adds nothing. */
   readonly id?: string | undefined;
   /** Added to those of the definition. All items of a list must have the same tags. */
   readonly tags?: readonly string[] | undefined;

@@ -8,7 +8,6 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
-import { digestOf } from "../../base/values/digest.ts";
 import { encodeJson } from "../../base/values/json.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
@@ -90,16 +89,15 @@ export function needsDefinition(name: string): InvalidOptionsError {
 }
 
 /**
- * Checks the options of an item's call. With an id, returns the name of its idempotency record.
+ * Checks the options of an item's call.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) for an option that would apply to the whole list.
  */
-export function checkItemCall(name: string, call: DelayOptions): string | undefined {
+export function checkItemCall(name: string, call: DelayOptions): void {
   const unset = Object.keys(Object(call)).filter((key) => Object(call)[key] === undefined);
   requireKnownKeys(`An item of ${name}`, call, [...new Set([...CALL_OPTIONS, ...unset])]);
   const { id } = call;
-  if (id === undefined) return undefined;
-  if (isKeyText(id)) return digestOf(["item", name, id]);
+  if (id === undefined || isKeyText(id)) return;
   throw new InvalidOptionsError(
     `id must be a string of 1 to ${KEY_TEXT_LENGTH_MAX} characters; got ${shown(id)}.`,
   );

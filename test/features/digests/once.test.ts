@@ -40,6 +40,17 @@ test("a repeated id adds nothing, although its list is gone", async () => {
   expect((await other.delay(note(1), { id: "2" })).created).toBe(true);
 });
 
+test("one id may name an item of each key", async () => {
+  await using world = createWorld();
+  const notify = digest({ tags: ({ user }) => [`user:${user}`] });
+  const app = await world.app([notify]);
+  const notes = [note(1), note(2, { user: "bob" })];
+  const send = () => Promise.all(notes.map((each) => notify.delay(each, { id: "comment-7" })));
+  const [lists, repeats] = [await send(), await send()];
+  expect(await storedLists(app)).toEqual([[1], [2]]);
+  expect(repeats.map(({ id }) => id)).toEqual(lists.map(({ id }) => id));
+});
+
 test.each([0, 1, 2])("item %i is added once if its answer is lost and others follow", async (n) => {
   await using world = createWorld();
   // As many writes as a list can need.
