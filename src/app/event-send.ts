@@ -57,8 +57,7 @@ export async function carryOutSend(
   });
   for (const { call, services } of routed) await requireAllowed(services, call);
 
-  const reaching = [...branches.values()].filter(({ tagCalls }) => tagCalls.length > 0);
-  for (const branch of reaching) {
+  for (const branch of branches.values()) {
     const { asOf, report } = await patiently(branch.services, (on) => begin(on, branch, send));
     if (report) return report;
     branch.asOf = asOf;
@@ -77,7 +76,7 @@ export async function carryOutSend(
     }
     where = "after its last call";
     // A repeat asks the first store first, so the records of the others can stay open.
-    const [first] = reaching;
+    const [first] = branches.values();
     if (first && once !== undefined) {
       const { services, asOf } = first;
       const done = { asOf, report: counts };
@@ -102,12 +101,13 @@ async function requireAllowed(services: TaskServices, call: EventCall): Promise<
   }
 }
 
-/** The moment of the send in one store. */
+/** The moment of the send in one store. Starts need none, so for them alone it writes nothing. */
 async function begin(store: Store, branch: Branch, send: CheckedSend): Promise<SendState> {
   const { services, tagCalls } = branch;
   const { event, once } = send;
   const earlier = once === undefined ? undefined : await readSend(store, once);
   if (earlier) return earlier;
+  if (tagCalls.length === 0) return { asOf: 0 };
   for (const { name, tag } of tagCalls) {
     const [stuck] = await carryOutMatching(services, { name, tag }, undefined, "and events");
     if (!stuck) continue;

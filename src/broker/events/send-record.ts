@@ -1,6 +1,6 @@
 /**
- * The record of a send that has an id, and cancels or signals. It is *open* from before the first
- * call, and *done* after the last.
+ * The record of a send that has an id. It is *open* from before the first call, if the send cancels
+ * or signals, and *done* after the last.
  *
  * The revision at which it was created is the moment of the send, also for its repeats: they reach
  * no task that was enqueued later. Once it is done, a repeat only returns its report. It is stored

@@ -40,6 +40,21 @@ test("a repeat gets the first answer by one read, although the started task is g
   expect([await statesOf(app, "plan"), receipts]).toEqual([["scheduled"], ["anna"]]);
 });
 
+test("after a send that has only started tasks, a repeat with other calls makes none", async () => {
+  await using world = createWorld();
+  const { tasks, dunning, receipt } = billing();
+  const app = await world.app(tasks);
+  const event = defineEvent("paid", (bills: Bill[], to) => {
+    if (bills.length > 1) to.cancel(dunning, tagOf(ANNA));
+    for (const bill of bills) to.start(receipt, bill);
+  });
+  const first = await event.send([ANNA], ID);
+  await dunning.delay(ANNA);
+  expect(await event.send([BEN, ANNA], ID)).toEqual(first);
+  expect(await statesOf(app, "receipt")).toEqual(["pending"]);
+  expect(await statesOf(app, "dunning")).toEqual(["pending"]);
+});
+
 // The commits are: the send's record, the cancel, the signal, the start, and the record again.
 test.each([0, 1, 2, 3, 4])(
   "after a sender has stopped at commit %i, a repeat does the rest",
@@ -175,8 +190,12 @@ test("a repeat signals the task that the first try has started", async () => {
 test("a start is known by its type, wherever a deploy has moved it and whatever its input", async () => {
   await using world = createWorld();
   const { tasks, dunning, receipt } = billing();
-  const app = await world.app(tasks);
-  await defineEvent("a", (_, to) => to.start(receipt, ANNA)).send(undefined, ID);
+  const { app, store } = await troubledApp(world, tasks);
+  store.trouble = (parts) =>
+    parts.some(putting("task/")) ? { at: "after", error: AWAY } : undefined;
+  const stopped = defineEvent("a", (_, to) => to.start(receipt, ANNA)).send(undefined, ID);
+  await expect(stopped).rejects.toMatchObject({ code: "EVENT_PARTIAL" });
+  store.trouble = undefined;
   const deployed = defineEvent("a", (_, to) => {
     to.start(dunning, ANNA);
     to.start(receipt, { customer: "changed" });
