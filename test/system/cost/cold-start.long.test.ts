@@ -28,10 +28,13 @@ const PRODUCER = `${SCRIPTS}
   import { createApp, defineTask } from "etask";
   import pg from "pg";
   const counts = { connect: 0, query: 0 };
+  // A slow machine also reaches the store's first tick, which is due 500 ms after it has opened.
+  const tickAt = performance.now() + 500;
+  const isTimelyTick = (sql) => /\\.tend\\(/.test(sql?.text ?? sql) && performance.now() >= tickAt;
   for (const name of Object.keys(counts)) {
     const original = pg.Client.prototype[name];
     pg.Client.prototype[name] = function (...args) {
-      counts[name] += 1;
+      if (!isTimelyTick(args[0])) counts[name] += 1;
       return original.apply(this, args);
     };
   }
