@@ -6,6 +6,7 @@
  * send that throws leaves none, even if the transaction goes on.
  */
 import { InvalidOptionsError } from "../base/errors.ts";
+import { fieldsIn } from "../base/values/json.ts";
 import { inboxFor } from "../broker/enqueue/enqueue-in-transaction.ts";
 import { eventIdsOf } from "../broker/requests/event-request.ts";
 import { requestDeposit } from "../broker/requests/request-record.ts";
@@ -19,6 +20,7 @@ import {
 } from "../store/inbox.ts";
 import { limitsOf } from "../store/limits.ts";
 import type { CheckedSend, EventCall } from "../task/define/checked-send.ts";
+import { idempotencyRecordKey } from "../task/keys/claim-keys.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
 import { tagPrefix } from "../task/keys/tag-keys.ts";
 import { type EventReport, REQUESTED_REPORT } from "../task/records/event-report.ts";
@@ -45,8 +47,12 @@ export async function requestSend(
     );
   }
   const inbox = inboxFor(services.writer, undefined);
-  const [meta] = await inbox.read(tx, [META_KEY]);
+  const recordKeys = send.once === undefined ? [] : [idempotencyRecordKey(send.once)];
+  const entries = await inbox.read(tx, [META_KEY, ...recordKeys]);
+  const meta = entries.find(({ key }) => key === META_KEY);
   if (meta) requireLayout(meta, [SEND_LAYOUT]);
+  const record = entries.find((entry) => entry !== meta);
+  if (fieldsIn(record?.value).report) return { ...REQUESTED_REPORT };
   if (inbox.requests) await inbox.put(tx, await requestsOf(send, services, inbox, tx));
   else {
     // The inbox of a test only checks `tx`, and calls take effect at once.
@@ -57,11 +63,13 @@ export async function requestSend(
 }
 
 async function requestsOf(
-  { event, once, calls }: CheckedSend,
+  send: CheckedSend,
   { producer, plainGuard, clock, nextSequence, writer }: TaskServices,
   inbox: StoreInbox,
   tx: unknown,
 ): Promise<Deposit[]> {
+  const { event, once } = send;
+  const calls = callsToStore(send);
   const requests: Deposit[] = [];
   const collecting = inboxOver(inbox, {
     async put(_tx, deposits) {
@@ -89,6 +97,12 @@ async function requestsOf(
     requests.push(requestDeposit({ ...record, event: details }, limitsOf(writer)));
   }
   return requests;
+}
+
+/** A cancel or signal writes the send's record. So a send of only starts gets one for no task. */
+function callsToStore({ event, once, calls }: CheckedSend): readonly EventCall[] {
+  if (once === undefined || calls.some(({ op }) => op !== "start")) return calls;
+  return [...calls, { op: "cancel", name: event, tag: `etask:${once}` }];
 }
 
 const NO_SIGNAL = { signal: undefined, value: undefined, key: undefined };

@@ -157,7 +157,7 @@ class CallList {
         `to.start of event ${this.#event} takes no tx, because the calls of a send belong together.`,
       );
     }
-    const once = this.#once && this.#keyFor(name);
+    const once = this.#once && this.#keyFor(name, given?.id ?? "");
     const callOf = (request: EnqueueRequest): StartCall => {
       const copy = inputOf(request.input, payloadBytesMax, name);
       return {

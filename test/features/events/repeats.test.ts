@@ -187,6 +187,21 @@ test("a repeat signals the task that the first try has started", async () => {
   expect(await Promise.all(items.map(({ id }) => signalsOf(world, id)))).toEqual([2, 0]);
 });
 
+test("a start with an id is known by that, wherever it is in the repeat", async () => {
+  await using world = createWorld();
+  const { tasks, receipt } = billing();
+  const { app, store } = await troubledApp(world, tasks);
+  const event = defineEvent("a", (bills: Bill[], to) => {
+    for (const bill of bills) to.start(receipt, bill, { id: bill.customer });
+  });
+  store.trouble = (parts) =>
+    parts.some(putting("task/")) ? { at: "after", error: AWAY } : undefined;
+  await expect(event.send([BEN], ID)).rejects.toMatchObject({ code: "EVENT_PARTIAL" });
+  store.trouble = undefined;
+  await event.send([ANNA, BEN], ID);
+  expect((await app.tasks.list()).items.map(({ id }) => id).sort()).toEqual(["anna", "ben"]);
+});
+
 test("a start is known by its type, wherever a deploy has moved it and whatever its input", async () => {
   await using world = createWorld();
   const { tasks, dunning, receipt } = billing();

@@ -69,6 +69,22 @@ test.each(["tx, tx", "tx, direct", "direct, tx"])("a repeated id does nothing: %
   expect(world.keys("request")).toEqual([]);
 });
 
+test.each(["tx, tx", "tx, direct", "direct, tx"])("a repeat starts no more: %s", async (how) => {
+  const { tasks, receipt } = billing();
+  await using world = await requestingWorld(tasks);
+  const event = defineEvent("event", (bills: Bill[], to) => {
+    for (const bill of bills) to.start(receipt, bill);
+  });
+  const bills: Bill[] = [];
+  for (const way of how.split(", ")) {
+    bills.unshift(bills.length === 0 ? ANNA : BEN);
+    if (way === "direct") await event.send(bills, { id: "1" });
+    else await world.commit((tx) => event.send(bills, { id: "1", tx }));
+    await world.carryOut();
+  }
+  expect((await world.app.tasks.list()).items).toMatchObject([{ input: ANNA }]);
+});
+
 test("a repeat with tx does the rest of a direct send, as of that send", async () => {
   const { tasks, plan, receipt } = billing();
   let isRefused = true;

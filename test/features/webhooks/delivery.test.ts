@@ -1,5 +1,7 @@
 /** When a webhook is retried, fails or waits. */
 import { expect, test } from "vitest";
+import { declareTask } from "../../../src/index.ts";
+import { requestOf } from "../../../src/task/define/enqueue-request.ts";
 import { eventFor, HOUR_MS, openCustomers } from "./customers.ts";
 
 const dataOf = ({ body }: { body: string }) => JSON.parse(body).data;
@@ -143,4 +145,18 @@ test("webhooks: a task's own options apply", async () => {
   });
   await passSeconds(60);
   expect(failures).toMatchObject([{ reason: "total-timeout", error: { noAlert: true } }]);
+});
+
+test("webhooks: a call through a plain declaration gets the limit and the three days", async () => {
+  await using customers = await openCustomers();
+  const { t, lookups, passSeconds } = customers;
+  const declared = declareTask<unknown>({ name: "webhook" });
+  // As a web server would, whose app lists only the declaration.
+  const { host } = t.app;
+  const requestFor = (id: string) => requestOf(declared, eventFor(id), host.payloadBytesMax);
+  await passSeconds(1);
+  const [first] = await host.enqueueMany(["hang", "hang", "fine"].map(requestFor));
+  await passSeconds(30);
+  expect(lookups.map(({ id }) => id).sort()).toEqual(["fine", "hang"]);
+  expect((await first?.state())?.deadlineAt).toBeDefined();
 });
