@@ -1,5 +1,7 @@
 import * as leader from "../beat/leader.ts";
 import { LEADER } from "../beat/on-demand.ts";
+import * as manualRetry from "../broker/retry/manual.ts";
+import { MANUAL_RETRY } from "../broker/retry/on-demand.ts";
 import { WHY } from "../broker/why/on-demand.ts";
 import * as why from "../broker/why/why.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
@@ -24,6 +26,7 @@ export function preloadModules(): void {
   REPLAY.loaded = replay;
   ERASURE.loaded = erasure;
   ORDERS.loaded = orders;
+  MANUAL_RETRY.loaded = manualRetry;
   WHY.loaded = why;
   LIFE.loaded = life;
   UNTIL_EMPTY.loaded = untilEmpty;

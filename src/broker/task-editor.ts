@@ -55,9 +55,7 @@ import { keyOfSent, type SentSignal, sendSignal, signalOf } from "./moves/signal
 import { requestChange } from "./requests/leave-request.ts";
 import { removeRequests } from "./requests/remove-requests.ts";
 import type { RequestOrder } from "./requests/request-order.ts";
-import { endBackoffs, withStepsDue } from "./retry/backoffs.ts";
-import { readEndedRun } from "./retry/ended-run.ts";
-import { parseRetryOptions, planAndRetry } from "./retry/retry.ts";
+import { MANUAL_RETRY } from "./retry/on-demand.ts";
 
 /** The changes to one task that both `app.tasks` and handles offer. */
 export class TaskEditor implements TaskControl {
@@ -197,17 +195,23 @@ export class TaskEditor implements TaskControl {
   retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
   async retry(id: string, options: RetryPlanOptions = {}): Promise<ManualRetryReceipt | RetryPlan> {
-    return this.#retry(id, parseRetryOptions(options, this.#runtime.clock.now()));
+    return this.#retry(id, options);
   }
 
   /** Retries a task that a filter has selected; see `retry/refusal.ts`. */
   async retryMatching(id: string, options: RetryPlanOptions): Promise<Pick<RetryPlan, "dueAt">> {
-    const edit = parseRetryOptions(options, this.#runtime.clock.now());
-    return this.#retry(id, { ...edit, byFilter: true });
+    return this.#retry(id, options, { byFilter: true });
   }
 
-  async #retry(id: string, parsed: Edit): Promise<ManualRetryReceipt | RetryPlan> {
+  async #retry(
+    id: string,
+    options: RetryPlanOptions,
+    origin?: Pick<Edit, "byFilter">,
+  ): Promise<ManualRetryReceipt | RetryPlan> {
+    const { endBackoffs, parseRetryOptions, planAndRetry } =
+      MANUAL_RETRY.loaded ?? (await MANUAL_RETRY.load());
     const { clock } = this.#runtime;
+    const parsed = { ...parseRetryOptions(options, clock.now()), ...origin };
     const requested = this.#withCopiedInput(parsed);
     const sequence = this.#nextSequence();
     const decide = async (task: StoredTask) => {
@@ -249,7 +253,8 @@ export class TaskEditor implements TaskControl {
       // runs several inputs of a map). End it too, or the task would wake up only to wait for it.
       const hasBackoff = task.state?.asleep?.failing || task.spec.chunk;
       const endsBackoff = hasBackoff && (edit.dueAt ?? Infinity) <= now;
-      const part = endsBackoff ? await withStepsDue(this.#store, task, edited, now) : edited;
+      const manual = endsBackoff && (MANUAL_RETRY.loaded ?? (await MANUAL_RETRY.load()));
+      const part = manual ? await manual.withStepsDue(this.#store, task, edited, now) : edited;
       return { part: await holdingPermits(this.#store, task, part), answer: undefined };
     };
     const { revision } = await this.#act("edit", id, edit, decide);
@@ -295,7 +300,9 @@ async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
   // A task begins a new round whenever it starts over without its steps. Such a retry begins the
   // round `firstRound`, and `hasSteps` stays true although the step records were discarded.
   const isRoundOfNewInput = spec.firstRound !== undefined && spec.firstRound === spec.round;
-  return !isRoundOfNewInput || (await readEndedRun(store, task)).records.size > 0;
+  if (!isRoundOfNewInput) return true;
+  const { readEndedRun } = MANUAL_RETRY.loaded ?? (await MANUAL_RETRY.load());
+  return (await readEndedRun(store, task)).records.size > 0;
 }
 
 /**

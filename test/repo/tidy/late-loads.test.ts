@@ -20,6 +20,7 @@ const LATE_LOADS: Readonly<Record<string, string>> = {
   "base/package-folder.ts": "with the module",
   "base/thread.ts": "later: a failure ends the worker or agent",
   "beat/on-demand.ts": "at the start of a Beat",
+  "broker/retry/on-demand.ts": "at the start of a worker; later: a caller retries",
   "broker/why/on-demand.ts": "at the start of a worker; later: a caller asks why",
   "dashboard/assets.ts": "later: a browser asks for the page",
   "diagnosis/etcd.ts": "later: only for doctor",
