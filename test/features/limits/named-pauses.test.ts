@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { defineTask } from "../../../src/index.ts";
 import { responseError } from "../../../src/kinds/http/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
@@ -45,6 +45,28 @@ test.each(["Zoë & Co", "text:YQ", "x".repeat(2_000)])(
     expect((await t.app.tasks.get(id))?.state).toBe("pending");
   },
 );
+
+test("pausesLimit: tasks that fail at once pause all their keys, with one write each", async () => {
+  const tenants = Array.from({ length: 30 }, (_, number) => `t${number}`);
+  const error = await responseError(busy());
+  const allStarted = Promise.withResolvers<never>();
+  let started = 0;
+  const run = () => {
+    started += 1;
+    if (started === tenants.length) allStarted.reject(error);
+    return allStarted.promise;
+  };
+  const call = defineTask<string>({ name: "call", limit: LIMITS.tenant, run });
+  const worker = { concurrency: tenants.length };
+  await using t = await testApp({ tasks: [call], worker, logger: false });
+  const commit = vi.spyOn(t.app.store, "commit");
+  await call.delayMany(tenants);
+  await t.skip("1s");
+  expect((await t.app.limits.get("tenant")).paused).toHaveLength(tenants.length);
+  const writes = commit.mock.calls.flatMap(([parts]) => parts.flatMap((part) => part.writes));
+  const ofLimit = writes.filter((write) => write.op === "put" && write.key === "limit/tenant");
+  expect(ofLimit).toHaveLength(tenants.length);
+});
 
 test("responseError: only a busy service with Retry-After pauses a limit", async () => {
   expect(await responseError(busy())).toMatchObject({

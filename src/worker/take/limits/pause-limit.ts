@@ -1,3 +1,4 @@
+import { KeyedMutex } from "../../../base/async/keyed-mutex.ts";
 import type { Runtime } from "../../../base/async/loop.ts";
 import { publish } from "../../../base/events/events.ts";
 import { Limits } from "../../../broker/limits.ts";
@@ -10,6 +11,9 @@ import { partyLimitOf } from "../../../task/records/third-party.ts";
 
 /** Shorter pauses are over before other workers learn of them. */
 const PAUSE_MS_MIN = 10;
+
+/** A limit's pauses are one record. Of n writes at once, all but one would have to be repeated. */
+const writersByStore = new WeakMap<Store, KeyedMutex>();
 
 /**
  * Called with the error of a failed task or step. If the error says that the called service wants a
@@ -41,7 +45,8 @@ export async function pauseLimit(
     reason,
     ...(key !== undefined && { key: keyText(key) }),
   };
-  const paused = new Limits(store, runtime).pause(name, options);
+  const writers = writersByStore.getOrInsertComputed(store, () => new KeyedMutex());
+  const paused = writers.pass(name, () => new Limits(store, runtime).pause(name, options));
   return paused.then(
     () => true,
     () => false,
