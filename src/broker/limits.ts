@@ -270,7 +270,8 @@ function keptPauses({ paused = {} }: LimitSettings, now: number): Record<string,
 }
 
 function requireFewKeys<T>(members: Readonly<Record<string, T>>): Readonly<Record<string, T>> {
-  if (Object.keys(members).length <= KEYS_MAX) return members;
+  // Tasks may pause all the keys, which must not keep an operator from pausing the whole limit.
+  if (Object.keys(members).filter((key) => key !== "").length <= KEYS_MAX) return members;
   throw new InvalidOptionsError(
     `At most ${KEYS_MAX} keys of a limit can have their own value or pause. Nothing was ` +
       "changed.",

@@ -68,6 +68,18 @@ test("pausesLimit: tasks that fail at once pause all their keys, with one write 
   expect(ofLimit).toHaveLength(tenants.length);
 });
 
+test("a whole limit can be paused while the most keys are", { tags: "long" }, async () => {
+  const call = defineTask<string>({ name: "call", limit: LIMITS.tenant, run() {} });
+  await using t = await testApp({ tasks: [call], worker: false });
+  const { limits } = t.app;
+  for (let number = 0; number < 1_000; number += 1) {
+    await limits.pause("tenant", { key: `t${number}`, for: "5m" });
+  }
+  expect(await limits.pause("tenant")).toHaveProperty("changed", true);
+  expect(await limits.pause("tenant", { key: "t0", for: "1h" })).toHaveProperty("changed", true);
+  await expect(limits.pause("tenant", { key: "more" })).rejects.toThrow(/At most 1000 keys/);
+});
+
 test("responseError: only a busy service with Retry-After pauses a limit", async () => {
   expect(await responseError(busy())).toMatchObject({
     message: "The server returned 429 Too Many Requests: Slow down",
