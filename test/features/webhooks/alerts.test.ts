@@ -1,7 +1,7 @@
 /** What an endpoint causes raises no alert, and what the application causes does. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { webhookTask } from "../../../src/kinds/http/index.ts";
 
@@ -120,6 +120,28 @@ test("webhooks: an endpoint may use up a long timeout", async () => {
   await deliver.delayMany(eventsFor("hang", 2));
   await passSeconds(100);
   expect(await findings()).toEqual([]);
+});
+
+test("webhooks: a pause that is slow to store does not count as the handler's time", async () => {
+  await using customers = await openCustomers();
+  const { t, deliver, loudLines } = customers;
+  const commit = t.app.store.commit.bind(t.app.store);
+  const pausing = Promise.withResolvers<void>();
+  vi.spyOn(t.app.store, "commit").mockImplementation(async (parts) => {
+    const writes = parts.flatMap((part) => part.writes);
+    if (writes.some((write) => write.op === "put" && write.key === "limit/webhook")) {
+      pausing.resolve();
+      await t.clock.sleep(20_000);
+    }
+    return commit(parts);
+  });
+  const { id } = await deliver.delay(eventFor("hang"));
+  await customers.passSeconds(10);
+  await t.clock.advance(6_000);
+  await pausing.promise;
+  await t.clock.advance(21_000);
+  expect((await t.app.tasks.get(id))?.error).toMatchObject({ noAlert: true });
+  expect(loudLines.filter(isNoOutcome)).toEqual([]);
 });
 
 test("webhooks: a lookup that throws is retried, and alerts until the end", async () => {
