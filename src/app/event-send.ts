@@ -117,7 +117,7 @@ async function begin(store: Store, branch: Branch, send: CheckedSend): Promise<S
         "but that request makes no progress. Try again later. If this lasts, run: etask doctor",
     );
   }
-  return beginSend(store, once, services.clock.now());
+  return beginSend(store, once, services.clock.now(), services.nextSequence);
 }
 
 /** Makes a cancel or a signal. After an outage, it continues with the page that has failed. */

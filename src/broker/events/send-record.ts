@@ -8,6 +8,7 @@
  *
  * A send with `tx` creates it as done, because its requests need no repeat to be carried out.
  */
+import type { IdSource } from "../../base/time/ids.ts";
 import { del, keyAbsent, keyUnchanged } from "../../store/part.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import { idempotencyRecordKey } from "../../task/keys/claim-keys.ts";
@@ -40,8 +41,9 @@ export async function beginSend(
   store: Store,
   once: string | undefined,
   now: number,
+  nextSequence: IdSource,
 ): Promise<SendState> {
-  if (once === undefined) return { asOf: await newestRevision(store) };
+  if (once === undefined) return { asOf: await newestRevision(store, nextSequence) };
   // Takes in the tasks of the transactions that have committed.
   if (store.inbox) await currentRevision(store);
   const key = idempotencyRecordKey(once);
@@ -78,9 +80,11 @@ export async function finishSend(
 }
 
 /** Where a read may lack the task that another process has just enqueued, it takes a commit. */
-async function newestRevision(store: Store): Promise<Revision> {
+async function newestRevision(store: Store, nextSequence: IdSource): Promise<Revision> {
   if (store.hasLosslessWatches) return currentRevision(store);
-  const [result] = await store.commit([{ guards: [], writes: [del(idempotencyRecordKey("-"))] }]);
+  // Each send deletes its own unused key, because writes of one key cannot share a commit.
+  const unused = idempotencyRecordKey(nextSequence());
+  const [result] = await store.commit([{ guards: [], writes: [del(unused)] }]);
   return (result as PartResult).revision;
 }
 
