@@ -14,6 +14,7 @@ export const SAYS: Readonly<Record<string, RegExp>> = {
   "limits.ts": /^At most ([1-9]|10) started in any second$/,
   "photos.ts": /^20000 photos, 1 scheduled, 1 failed$/,
   "wiki.ts": /^revision 3 indexed, html complete, pdf failed$/,
+  "saas.ts": /^3 notes in one mail; acme's dunning is cancelled, globex's goes on$/,
   "idle.ts": /^all disks are scrubbed, in 1, 1, 1 attempts$/,
   "schedule.ts": /^3 ticks, each once$/,
   "first-program.ts": /^Hello, world!$/,

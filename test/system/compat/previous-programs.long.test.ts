@@ -24,6 +24,9 @@ const BREAKS: Readonly<Record<string, string>> = {};
 /** The examples that now stop with an error code, each with its upgrade step. */
 const BROKEN_EXAMPLES: Readonly<Record<string, { code: string; step: string }>> = {};
 
+/** That release's small examples, which are ours without the new ones. */
+const EXAMPLES = Object.entries(SAYS).filter(([name]) => name !== "saas.ts");
+
 let pages: Page[];
 let project: Project;
 
@@ -66,7 +69,7 @@ test("previous release: its programs run", SESSION, () => expectProgramsToEnd(pr
 
 test("previous release: its tests pass", SESSION, () => expectTestsToPass(project));
 
-test.each(Object.entries(SAYS))("previous release: its example %s runs", async (name, says) => {
+test.each(EXAMPLES)("previous release: its example %s runs", async (name, says) => {
   await using folder = await openFolder();
   const env = { ETASK_STORE: `embedded:${folder.path}` };
   const command = ["tsx", ...nodeOptionsOf(name), `examples/${name}`];
