@@ -23,6 +23,7 @@ import { clearPostgres } from "./peers/servers/postgres.ts";
 const STORES = ["embedded", "etcd", "postgres"];
 const RUN_MS_MAX = 220_000;
 const SMALL = { calls: 100, cancelled: 500, paused: 1_000 };
+const WARM_UP = { ...SMALL, calls: 40, callers: 3 };
 const FULL = { calls: 200, cancelled: 10_000, paused: 100_000 };
 
 const { values, number, oneOf } = readOptions(import.meta.url, {
@@ -57,7 +58,7 @@ async function compare(store: string, start: () => Promise<Servers>, deadline: n
   const measureOne = (variant: Variant, size: Sizes) =>
     measure(variant, (variant.isBesidePaused && crowded) || usual, size);
   if (!values.quick) {
-    for (const variant of variants) await measureOne(variant, { ...sizes, ...SMALL });
+    for (const variant of variants) await measureOne(variant, WARM_UP);
   }
   const figures = new Map(variants.map((variant) => [variant, [] as Figures[]]));
   const repeated = variants.filter(({ isLong }) => !isLong || values.rounds);

@@ -1,4 +1,4 @@
-/** The store calls of a send and of a digest's item. `npm run bench -- features` has their times. */
+/** The store calls of a send and of an item. `npm run bench -- features` has their times. */
 import { expect, test } from "vitest";
 import { collected, defineEvent } from "../../../src/index.ts";
 import { createGroupCommitStore } from "../../../src/store/group-commit-store.ts";
