@@ -20,7 +20,7 @@ const idOf = (hasId: boolean, n: number) => (hasId ? { id: `call-${n}` } : {});
 
 test.each([
   { op: "start", hasId: false, commits: 1, reads: 0 },
-  { op: "start", hasId: true, commits: 1, reads: 0 },
+  { op: "start", hasId: true, commits: 2, reads: 1 },
   { op: "signal", hasId: false, commits: 1, reads: 6 },
   { op: "signal", hasId: true, commits: 3, reads: 6 },
   { op: "cancel", hasId: false, commits: 1, reads: 6 },
