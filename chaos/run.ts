@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { freePort } from "../scripts/etcd.mjs";
 import { chanceFor } from "../sim/engine/chance.ts";
 import { EPOCH_MS } from "../sim/engine/life-clock.ts";
+import { closeWorkflows, EVENTS_QUEUE } from "../sim/events/tasks.ts";
 import type { Finding } from "../sim/oracle/finding.ts";
 import { HistoryCheck } from "../sim/oracle/history-check.ts";
 import { StartCheck } from "../sim/oracle/start-check.ts";
@@ -11,6 +12,7 @@ import { createApp } from "../src/app/app.ts";
 import { systemClock } from "../src/base/time/clock.ts";
 import { VERSION } from "../src/base/version.ts";
 import type { Store } from "../src/store/store.ts";
+import { REQUESTS_RANGE } from "../src/task/keys/request-keys.ts";
 import { currentState } from "../src/task/records/current.ts";
 import { isFinal } from "../src/task/records/state.ts";
 import { useThirdLayout } from "../test/support/first-layout.ts";
@@ -25,7 +27,7 @@ import { compareListsNow, listRows } from "./oracle/list-rows.ts";
 import { compareStore, leftovers } from "./oracle/remains.ts";
 import { storyOf } from "./oracle/story.ts";
 import { processFaults } from "./process-faults.ts";
-import { recordFaults } from "./record-faults.ts";
+import { isDamaged, recordFaults } from "./record-faults.ts";
 import { Recorder } from "./recorder.ts";
 import { type Happened, Storm } from "./storm.ts";
 import type { Fault, Target } from "./targets/target.ts";
@@ -146,6 +148,9 @@ class Run {
     const evidence = gather(this.#options.directory, (at) => timeOf(at + wallOffset));
     for (const { name, accidents } of this.#actors) {
       for (const accident of accidents) this.#find("I15", name, accident);
+    }
+    if (this.#options.upgrade && evidence.notes.length === 0) {
+      this.#find("I15", "upgrade", "no process has used events or digests after it");
     }
     const skewMs = skewOf(storm.happened);
     this.#findings.push(...this.#observer.findings(skewMs));
@@ -277,17 +282,27 @@ class Run {
     if (!(await this.#within(QUIET_MS_MAX, "calls do not return", Promise.all(quiet)))) return;
     this.#tell("every call has returned");
     await this.#within(START_MS_MAX, "the queues are not opened", this.#openUp());
+    await this.#gone(() => this.#requests());
     for (const id of await this.#stuck()) this.#find("I15", id, "it does not end");
     const settled = Promise.all(this.#actors.map((actor) => actor.settled()));
     await this.#within(SETTLE_MS_MAX, "waits for ends are not answered", settled);
     return this.#open().length > 0 ? undefined : systemClock.monotonic() - this.#calmAt;
   }
 
+  /** The calls of committed transactions that nobody has carried out yet. */
+  async #requests(): Promise<string[]> {
+    const { entries } = await this.#store.range(REQUESTS_RANGE);
+    return entries.map(({ key }) => key).filter((key) => !isDamaged(key));
+  }
+
   /** Waits until everything has ended, however slow the machine is. Resolves to what is stuck. */
   async #stuck(): Promise<readonly string[]> {
+    await using app = await createApp({ store: this.#store, logger: false });
+    await this.#recorder.caughtUp(START_MS_MAX);
     let open = new Set(this.#open());
     let endedAt = systemClock.monotonic();
     while (open.size > 0 && systemClock.monotonic() - endedAt < DRAIN_MS_MAX) {
+      if (this.#hasEventTasks(open)) await closeWorkflows(app);
       await systemClock.sleep(LOOK_MS);
       this.#lookAtTargets();
       const left = new Set(this.#open());
@@ -295,6 +310,10 @@ class Run {
       open = left;
     }
     return [...open];
+  }
+
+  #hasEventTasks(ids: ReadonlySet<string>): boolean {
+    return ids.values().some((id) => this.#tasks.tasks.get(id)?.spec?.queue === EVENTS_QUEUE);
   }
 
   /**

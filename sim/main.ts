@@ -6,7 +6,7 @@
  * broke, the last events about it, and the smallest plan that still breaks it.
  *
  * Each seed chooses its kind of world, unless a flag does. `--usual` runs only the usual worlds.
- * `--aimed` aims the faults of `--hooks`, `--replace`, `--deploys` and `--operator` (`aim/`).
+ * `--aimed` aims the faults of `--hooks`, `--replace`, `--deploys`, `--operator` and `--events`.
  *
  * With `--fleet`, both run workers and agents instead (`fleet/`), and with `--requests`, calls in
  * transactions (`requests/`). With `--codec`, the processes of the usual plans have a codec that is
@@ -18,6 +18,8 @@
  * With `--restores`, the store of any of these worlds returns to an earlier state (`restores/`).
  *
  * With `--upgrade`, the store of a usual world has layout 3 at first, and is upgraded (`upgrade/`).
+ *
+ * `--events` sends events, adds items to digests, and pauses task types (`events/`).
  *
  * `--operator` ends tasks in every state without their undos (`operator/`).
  *
@@ -73,6 +75,7 @@ const { values, number } = readOptions(import.meta.url, {
   aimed: { type: "boolean", default: false },
   fleet: { type: "boolean", default: false },
   requests: { type: "boolean", default: false },
+  events: { type: "boolean", default: false },
   hooks: { type: "boolean", default: false },
   replace: { type: "boolean", default: false },
   deploys: { type: "boolean", default: false },

@@ -3,6 +3,7 @@
 import { runCluster } from "./cluster/run-cluster.ts";
 import { runDeploys } from "./deploys/run-deploys.ts";
 import { chanceFor } from "./engine/chance.ts";
+import { runEvents } from "./events/run-events.ts";
 import { runFleet } from "./fleet/run-fleet.ts";
 import { runHooks } from "./hooks/run-hooks.ts";
 import { runOperator } from "./operator/run-operator.ts";
@@ -28,6 +29,7 @@ export const MODES = [
   "fleet",
   "hooks",
   "requests",
+  "events",
   "codec",
   "tags",
   "large",
@@ -49,6 +51,9 @@ const MIX: readonly (readonly [share: number, modes: Modes])[] = [
   [0.02, { cluster: true }],
 ];
 
+/** The share of the seeds that have events and digests instead, if they may vary. */
+const EVENTS = 0.08;
+
 /** The share of the usual worlds that repeat names, if they may. */
 const REPEATS = 0.4;
 
@@ -61,6 +66,8 @@ const ADDED_LIMITS = 0.25;
 /** The modes in which a seed runs. */
 export function modesOf(seed: number, given: Modes): Modes {
   if (!given.mixed) return given;
+  const events = chanceFor(seed, "events");
+  if (given.mayVary && events.happens(EVENTS)) return { events: true, aimed: events.happens(0.5) };
   const modes = mixedModesOf(seed, given);
   if (!given.mayVary || otherWorld(modes)) return modes;
   const share = modes.restores ? UPGRADES.withRestores : UPGRADES.others;
@@ -86,7 +93,7 @@ export interface SeedsTask extends WorldOptions {
   readonly count: number;
   /** Let each seed choose its kind of world. */
   readonly mixed?: boolean;
-  /** Let some of those repeat names, upgrade or add limits. Not for regressions and known bugs. */
+  /** Let some have events, repeat names, upgrade or add limits. Not for regressions and known bugs. */
   readonly mayVary?: boolean;
   /** Run each seed twice and compare the events. */
   readonly twice?: boolean;
@@ -94,6 +101,8 @@ export interface SeedsTask extends WorldOptions {
   readonly fleet?: boolean;
   /** Run worlds with requests from transactions instead. */
   readonly requests?: boolean;
+  /** Run worlds with events, digests and pauses of types instead. */
+  readonly events?: boolean;
   /** Run worlds with `onFailed` hooks instead. */
   readonly hooks?: boolean;
   /** Run worlds with `unique.replace` instead. */
@@ -128,6 +137,7 @@ export function otherWorld(
   if (modes.replace) return runReplace;
   if (modes.deploys) return runDeploys;
   if (modes.operator) return runOperator;
+  if (modes.events) return runEvents;
   if (modes.fleet) return runFleet;
   if (modes.hooks) return runHooks;
   return modes.requests ? runRequests : undefined;

@@ -27,20 +27,7 @@ export function defineTasks(
   effects: Journal | undefined,
   service?: string,
 ): RegisteredTask[] {
-  const around: Around = async (_input, { id, attempt, fence }, work) => {
-    const startedAt = clock.monotonic();
-    const begun = { id, attempt, fence, process, startedAt };
-    effects?.write({ kind: "run", at: startedAt, wall: Date.now(), run: begun });
-    let result: string | undefined;
-    try {
-      const outcome = (await work()) ?? ({ fence, attempt } satisfies Origin);
-      result = JSON.stringify(outcome);
-      return outcome;
-    } finally {
-      const ended = { at: clock.monotonic(), id, fence };
-      effects?.write({ kind: "ran", ...ended, ...(result === undefined ? {} : { result }) });
-    }
-  };
+  const around = aroundFor(process, clock, effects);
   const hears: Hears = (key, fence) => (what) => effects?.write({ kind: "told", key, fence, what });
   const plain = kindsOf((input, ctx) =>
     around(input, ctx, () => make(moveOf(input, ctx), ctx, clock, PACE)),
@@ -54,6 +41,24 @@ export function defineTasks(
     defineRemote(around, "format"),
     ...flows,
   ];
+}
+
+/** Records the start and the end of each handler of a process. */
+export function aroundFor(process: string, clock: Clock, effects: Journal | undefined): Around {
+  return async (_input, { id, attempt, fence }, work) => {
+    const startedAt = clock.monotonic();
+    const begun = { id, attempt, fence, process, startedAt };
+    effects?.write({ kind: "run", at: startedAt, wall: Date.now(), run: begun });
+    let result: string | undefined;
+    try {
+      const outcome = (await work()) ?? ({ fence, attempt } satisfies Origin);
+      result = JSON.stringify(outcome);
+      return outcome;
+    } finally {
+      const ended = { at: clock.monotonic(), id, fence };
+      effects?.write({ kind: "ran", ...ended, ...(result === undefined ? {} : { result }) });
+    }
+  };
 }
 
 /** A snoozed attempt keeps its number. So that it ends, every second one does not snooze again. */

@@ -6,6 +6,7 @@
  * may leave an incomplete last line, which readers ignore.
  */
 import { closeSync, fdatasyncSync, openSync, readFileSync, writeSync } from "node:fs";
+import type { Note } from "../../sim/events/notes.ts";
 import type { Act } from "../../sim/world/acts.ts";
 import type { Order, Run, Sighting, Wait } from "../../sim/world/ledger.ts";
 import type { StoreOp } from "../linear/store-op.ts";
@@ -51,6 +52,8 @@ export type Line =
       readonly fence: number;
       readonly what: string;
     }
+  /** Of a caller or a handler of events and digests. */
+  | { readonly kind: "note"; readonly note: Note }
   | { readonly kind: "key"; readonly use: KeyUse }
   | { readonly kind: "event"; readonly at: number; readonly name: string; readonly what: object }
   | { readonly kind: "broken"; readonly at: number; readonly what: string }

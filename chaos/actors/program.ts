@@ -19,6 +19,7 @@ import type { Store } from "../../src/store/store.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { type AgentPart, LABELS, methodsOf } from "./agents.ts";
 import { tellLost } from "./calls.ts";
+import type { EventUser } from "./events.ts";
 import { defineTasks } from "./handlers.ts";
 import { Journal } from "./journal.ts";
 import { Producer } from "./producer.ts";
@@ -100,7 +101,13 @@ const clock: Clock = { ...systemClock, now: () => systemClock.now() + skewMs };
 const pathOf = (what: string) => join(setup.directory, `${setup.name}.${what}.jsonl`);
 const journal = new Journal(pathOf("journal"), { synced: false });
 const effects = new Journal(pathOf("effects"), { synced: true });
-const active: { app?: App; store?: Store; actor?: Quietable; caller?: Quietable } = {};
+const active: {
+  app?: App;
+  store?: Store;
+  actor?: Quietable;
+  caller?: Quietable;
+  events?: EventUser;
+} = {};
 /** Connections to this process. */
 const callers = new Set<Socket>();
 
@@ -189,6 +196,11 @@ async function begin(): Promise<void> {
     await app.createWorker({ ...role.options, awake, queues: [RERUN_QUEUE] }).start();
   }
   if (role.kind === "beat") app.createBeat().start();
+  // The previous release runs this file too, and has no events.
+  else if ("defineEvent" in etask) {
+    const { EventUser } = await import("./events.ts");
+    active.events = new EventUser({ setup, store, clock, journal, effects, broken });
+  }
   if (role.kind !== "producer") return;
   const limits = planLimits(chanceFor(seed, "limits"));
   const world = { app, clock, chance, process: name, journal, effects, firstOrder, limits };
@@ -216,7 +228,7 @@ async function serve(store: Store, part: AgentPart): Promise<void> {
 }
 
 async function quiet(): Promise<void> {
-  await Promise.all([active.actor?.quiet(), active.caller?.quiet()]);
+  await Promise.all([active.actor?.quiet(), active.caller?.quiet(), active.events?.quiet()]);
 }
 
 async function obey(command: Command): Promise<void> {
@@ -235,7 +247,7 @@ async function obey(command: Command): Promise<void> {
       return;
     case "stop":
       await quiet();
-      await active.app?.close();
+      await Promise.all([active.app?.close(), active.events?.close()]);
       await active.actor?.over?.();
       await active.store?.close();
       process.exit(0);

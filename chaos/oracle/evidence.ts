@@ -1,6 +1,7 @@
 /** What the processes of a run knew, collected from their journals. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
+import type { Note } from "../../sim/events/notes.ts";
 import type { Finding } from "../../sim/oracle/finding.ts";
 import type { Act } from "../../sim/world/acts.ts";
 import { Ledger, type Order } from "../../sim/world/ledger.ts";
@@ -32,6 +33,7 @@ export interface Evidence {
   readonly ledger: Ledger;
   readonly runs: readonly HandlerRun[];
   readonly keys: readonly KeyUse[];
+  readonly notes: readonly Note[];
   readonly ops: readonly StoreOp[];
   readonly sessions: readonly WatchSession[];
   /** Unexpected exceptions, which must never happen. */
@@ -51,6 +53,7 @@ interface Gathering {
   readonly ledger: Ledger;
   readonly runs: HandlerRun[];
   readonly keys: KeyUse[];
+  readonly notes: Note[];
   readonly ops: StoreOp[];
   readonly sessions: WatchSession[];
   readonly broken: string[];
@@ -67,7 +70,7 @@ export function gather(directory: string, timeOf: (monotonic: number) => number)
   const ledger = new Ledger();
   const evidence: Gathering = {
     ...{ ledger, runs: [], ops: [], sessions: [], broken: [], otherwise: [], events: new Map() },
-    ...{ timeOf, keys: [], told: 0, acts: 0, actsCut: 0 },
+    ...{ timeOf, keys: [], notes: [], told: 0, acts: 0, actsCut: 0 },
   };
   ledger.onOtherwise = (subject, what) =>
     evidence.otherwise.push({ invariant: "W3", revision: 0, subject, what });
@@ -138,6 +141,9 @@ function readActs(evidence: Gathering, process: string, lines: readonly Line[]):
           const seen = sighting.seen.filter(({ id }) => !isDamaged(id));
           ledger.sightings.push({ ...sighting, seen });
         }
+        break;
+      case "note":
+        evidence.notes.push(line.note);
         break;
       case "event":
         events.set(line.name, (events.get(line.name) ?? 0) + 1);

@@ -1,3 +1,4 @@
+import { EVENTS_QUEUE } from "../../sim/events/tasks.ts";
 import type { Finding } from "../../sim/oracle/finding.ts";
 import type { HistoryCheck } from "../../sim/oracle/history-check.ts";
 import type { Input } from "../../sim/world/handlers.ts";
@@ -66,9 +67,9 @@ export class IdentityCheck {
   }
 
   #created(revision: number, at: number, entry: Entry): void {
-    const { id, schedule, input, parent } = decodeSpec(entry.value);
-    // Its parent has ordered it.
-    if (parent) return;
+    const { id, schedule, input, parent, queue } = decodeSpec(entry.value);
+    // Its parent has ordered it, or `event-rows.ts` judges it.
+    if (parent || queue === EVENTS_QUEUE) return;
     const find = (what: string) => this.#find(revision, id, what);
     if (schedule) {
       const count = (this.#byTick.get(id) ?? 0) + 1;

@@ -2,6 +2,7 @@
 import type {
   ClusterInvariant,
   DeployInvariant,
+  EventInvariant,
   Finding,
   HookInvariant,
   Invariant,
@@ -18,6 +19,7 @@ import { type GroupVerdict, judgeStoreOps, staleAnswers } from "../linear/store-
 import type { Heard } from "../observer.ts";
 import type { Recorded } from "../recorder.ts";
 import { checkAcceptances } from "./acceptance-check.ts";
+import { eventRows } from "./event-rows.ts";
 import type { Evidence, HandlerRun } from "./evidence.ts";
 import type { ChaosFinding } from "./finding.ts";
 import { IdentityCheck } from "./identity-check.ts";
@@ -101,7 +103,8 @@ export function judge(run: Case): Verdict {
   findings.push(...checkAcceptances(run.methods, history).findings);
   const store = judgeStore(run, findings);
   const tally = tallyOf(history);
-  const more = [...rerunRows(run), ...targetRows];
+  const ofEvents = run.drainMs === undefined ? [] : eventRows(evidence.notes, skewMs);
+  const more = [...rerunRows(run), ...ofEvents, ...targetRows];
   return {
     findings: [...findings, ...more.flatMap((row) => row.findings)],
     rows: [...rowsOf(run, tally, store, findings), ...more],
@@ -200,6 +203,7 @@ type CommonInvariant = Exclude<
   | ClusterInvariant
   | ReplaceInvariant
   | HookInvariant
+  | EventInvariant
 >;
 
 /** The title of each invariant in the report, and the name of its violations. */

@@ -31,7 +31,7 @@ const HELD = [
 ];
 /** Keys of processes: must be gone when every process has stopped. */
 const PRESENT = ["worker/", "reclaimed/", "blocked/", "agent/", "beat/"];
-/** Keys that remain when all tasks are gone; the record of a lost call does for a day. */
+/** Keys that remain when all tasks are gone; that of a lost call for a day, and an id's for four. */
 const LASTING = [
   "meta",
   "lane/",
@@ -44,6 +44,7 @@ const LASTING = [
   "node/",
   "accepted/",
   "finding/",
+  "throttle/etask.once/",
   LINEAR_PREFIX,
 ];
 /** Permits of starts count for a period, and are removed by the next sweep. */

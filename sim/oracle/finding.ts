@@ -68,6 +68,7 @@ export type Invariant =
   | ReplaceInvariant
   | ClusterInvariant
   | RestoreInvariant
+  | EventInvariant
   | "P1"
   | "P2";
 
@@ -95,6 +96,9 @@ export type DeployInvariant = `D${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 
 
 /** The same in `sim/operator`. */
 export type TerminateInvariant = `O${1 | 2 | 3 | 4 | 5 | 6 | 7}`;
+
+/** Those of events and digests, in `sim/events`. Storms check them too. */
+export type EventInvariant = `F${1 | 2 | 3}` | `G${1 | 2 | 3 | 4}`;
 
 /** A violation of an invariant. */
 export interface Finding {

@@ -5,7 +5,14 @@
 import { callsOf, effectOf, type Possible } from "./calls.ts";
 import { disturbances, isLost, RESCUE_MS, rescueSpan, unlistedSpans, warySpans } from "./faults.ts";
 import type { Journal, Limit, Order, Phase, Process, Task } from "./journal.ts";
-import { limitNumbers, limitPauses, queuePauses, queueSlots, semaphoreOf } from "./settings.ts";
+import {
+  limitNumbers,
+  limitPauses,
+  queuePauses,
+  queueSlots,
+  semaphoreOf,
+  typePauses,
+} from "./settings.ts";
 import {
   atLeast,
   byStart,
@@ -68,6 +75,9 @@ export class Capacity {
     const pauses = this.#once(`pauses of ${queue}`, () =>
       queuePauses(this.journal, queue).filter(({ value }) => value),
     );
+    const ofType = this.#once(`pauses of type ${task.name}`, () =>
+      typePauses(this.journal, task.name).filter(({ value }) => value),
+    );
     const ofLimits = limits.flatMap((limit) =>
       this.#once(
         `pauses of pool ${semaphoreOf(limit)}`,
@@ -80,7 +90,7 @@ export class Capacity {
       deadlineOf(task),
       abandonedAt(this.journal, wait),
     );
-    return without({ from: wait.from, until }, [...pauses, ...ofLimits]);
+    return without({ from: wait.from, until }, [...pauses, ...ofType, ...ofLimits]);
   }
 
   /** When a task waits for nothing but a slot. */

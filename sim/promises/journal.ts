@@ -16,6 +16,8 @@ export interface Journal {
   readonly waits: Wait[];
   /** The task types that call agents, whose methods `sim/fleet` watches. */
   readonly agentTypes: Set<string>;
+  /** Whether events send signals, which `sim/events` judges. */
+  hasEvents?: boolean;
   /** The wall time at which the world began. */
   readonly epochMs: number;
   endedAt: number;

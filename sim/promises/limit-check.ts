@@ -10,6 +10,7 @@ import {
   queuePauses,
   queueSlots,
   semaphoreOf,
+  typePauses,
 } from "./settings.ts";
 import { byStart, covers, NEVER, overlaps, timeText } from "./spans.ts";
 import { busySpans, hasStarted, isEnd, isWorkflow, startOf } from "./tasks.ts";
@@ -60,6 +61,7 @@ export function checkLimits(journal: Journal, verdicts: Verdicts): void {
     }
   }
   checkQueues(journal, firsts, verdicts);
+  checkTypes(journal, verdicts);
   checkSlots(journal, firsts, verdicts);
 }
 
@@ -142,6 +144,20 @@ function checkQueues(journal: Journal, runs: readonly Run[], verdicts: Verdicts)
       const mayBeOpen = valuesIn(pauses, startOf(phase)).includes(false);
       verdicts.expect("limits: pause", phase.task.id, mayBeOpen, () => [
         `it was taken at ${timeText(phase.from)}, while its queue was paused`,
+      ]);
+    }
+  }
+}
+
+/** A worker gives back what it has taken during a pause, so this judges takes without a run too. */
+function checkTypes(journal: Journal, verdicts: Verdicts): void {
+  for (const [name, tasks] of Map.groupBy(journal.tasks, (task) => task.name)) {
+    const pauses = typePauses(journal, name);
+    if (!pauses.some(({ value }) => value)) continue;
+    for (const phase of tasks.flatMap(({ phases }) => phases).filter(({ holder }) => holder)) {
+      const mayBeOpen = valuesIn(pauses, startOf(phase)).includes(false);
+      verdicts.expect("limits: pause", phase.task.id, mayBeOpen, () => [
+        `it was taken at ${timeText(phase.from)}, while its type was paused`,
       ]);
     }
   }

@@ -273,7 +273,8 @@ function enqueuedAt(capacity: Capacity, task: Task): number {
   if (tick) return tick.at - capacity.journal.epochMs;
   const { journal } = capacity;
   const call = order?.call ?? triggerOf(journal, task);
-  return (call ?? journal.calls.find(({ subject }) => subject === id))?.from ?? 0;
+  const mayHaveCreated = ({ subject, from }: Call) => subject === id && from <= task.from;
+  return (call ?? journal.calls.find(mayHaveCreated))?.from ?? 0;
 }
 
 /** The first call that may have created a triggered run of a schedule. */

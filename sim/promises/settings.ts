@@ -23,6 +23,13 @@ export function queuePauses(journal: Journal, queue: string): Possible<boolean>[
   return possibleValues(journal, false, writes);
 }
 
+/** Whether a task type is paused. */
+export function typePauses(journal: Journal, name: string): Possible<boolean>[] {
+  const calls = callsFor(journal, name, "types.pause", "types.resume");
+  const writes = calls.map((call) => [call, call.method === "types.pause"] as const);
+  return possibleValues(journal, false, writes);
+}
+
 /** A queue's `concurrency`. */
 export function queueSlots(journal: Journal, queue: string): Possible<number>[] {
   const writes = callsFor(journal, queue, "queues.set")

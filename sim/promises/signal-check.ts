@@ -18,6 +18,7 @@ interface SignalWait {
 
 /** Judges the waits of each workflow. The tasks of all worlds have one kind of signal each. */
 export function checkSignals(journal: Journal, verdicts: Verdicts): void {
+  if (journal.hasEvents) return;
   const calls = callsOf(journal, "signal", "ask", "signalOrStart");
   for (const task of journal.tasks) {
     const steps = task.runs.flatMap((run) => run.steps).filter(({ kind }) => kind === "waitFor");

@@ -11,12 +11,13 @@ const METHODS = {
   tasks: ["cancel", "edit", "retry", "retryMany", "resolve", "remove", "signal", "ask"],
   broker: ["update", "dequeue"],
   queues: ["pause", "resume", "purge", "set"],
+  types: ["pause", "resume"],
   limits: ["set", "pause", "resume", "remove"],
   schedules: ["upsert", "edit", "pause", "resume", "remove", "trigger"],
 } as const;
 
 /** If the store fails during one of these, `applied` speaks only of the last commit. */
-const MANY_COMMITS = ["queues.purge", "retryMany", "erase", "agents.forget"];
+const MANY_COMMITS = ["queues.purge", "types.pause", "retryMany", "erase", "agents.forget"];
 
 /** Records all later calls of an app. */
 export function recordCalls(witness: Witness, app: App, tasks: readonly BaseTask[]): void {
