@@ -19,9 +19,12 @@ import type { Store } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import { isFull, LIST_BYTES_MAX } from "../../task/define/collecting.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
+import { sequenceFloor, sequenceTime, sequenceWithin } from "../../task/keys/ready-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
+import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { formatOf } from "../../task/records/task-format.ts";
 import { hasSameTags, TagMismatchError } from "../../task/tags.ts";
 import { editPart } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
@@ -64,6 +67,19 @@ export async function addItem(
   if (added?.applied) return { id: list.id, revision: added.revision, created: false };
   if (added?.reads[0] && !isAdmitted) throw nearlyFull(call.id);
   return AGAIN;
+}
+
+/**
+ * The call's own list, with a position in the queue behind the closed `list` of its key. Its ULID
+ * may be older than that list's, if the call was slow or its clock is behind.
+ */
+export function queuedBehind(list: StoredTask, call: EncodedSpec): EncodedSpec {
+  const [earlier, own] = [positionOf(list.spec, list.state).sequence, sequenceOf(call.spec)];
+  if (own > earlier) return call;
+  const sequence = sequenceWithin(sequenceFloor(sequenceTime(earlier) + 1), own);
+  // As for a request, `requestedAt: 0` says that the id is still a generated one.
+  const spec = { ...call.spec, sequence, requestedAt: 0 };
+  return { ...call, spec, bytes: formatOf(spec).encode(spec) };
 }
 
 function isOpen({ spec, state }: StoredTask, now: number): boolean {

@@ -24,11 +24,16 @@ import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
 import { requireNoClash } from "../../task/enqueue/join-check.ts";
 import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
-import { readClaimHolder, readOrRestoreClaim, requireJoinable } from "../moves/claim-holder.ts";
+import {
+  type Holder,
+  readClaimHolder,
+  readOrRestoreClaim,
+  requireJoinable,
+} from "../moves/claim-holder.ts";
 import { withoutDeadlineOf } from "../moves/claim-part.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisePriorityPart } from "../moves/edit.ts";
-import { addItem } from "./add-item.ts";
+import { addItem, queuedBehind } from "./add-item.ts";
 import {
   type EnqueueExtras,
   type EnqueueReceipt,
@@ -52,7 +57,9 @@ export async function enqueueClaimed(
   extras: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { withEffect, layoutCheck, isAdmitted } = extras;
-  const { spec, bytes } = encoded;
+  const { spec } = encoded;
+  /** What the next try stores. */
+  let placed = encoded;
   /** The claim that the next try overwrites. The first try expects none. */
   let expectedClaim: Entry | undefined;
   let wasResent = false;
@@ -61,7 +68,7 @@ export async function enqueueClaimed(
     let part =
       spec.replace && expectedClaim
         ? await replacePart(store, encoded, expectedClaim, clock.now(), isAdmitted)
-        : enqueuePart(spec, bytes, { staleClaim: expectedRevision, isAdmitted });
+        : enqueuePart(placed.spec, placed.bytes, { staleClaim: expectedRevision, isAdmitted });
     if (spec.collected && expectedClaim) part = withoutDeadlineOf(expectedClaim, part);
     const [result] = await commitWith(store, [part], withEffect?.(spec.id), layoutCheck());
     const { applied, revision, reads, resent = false } = ownResult(part, result as PartResult);
@@ -84,9 +91,11 @@ export async function enqueueClaimed(
       expectedClaim = await readOrRestoreClaim(store, claimOf(spec) as string, clock.now());
       return AGAIN;
     }
-    const joined =
-      claim && (await joinHolder(store, clock.now(), encoded, claim, revision, extras));
+    const now = clock.now();
+    const holder = claim && (await readClaimHolder(store, claim, now));
+    const joined = holder && (await joinHolder(store, now, encoded, holder, revision, extras));
     if (joined) return joined;
+    if (spec.collected && holder?.task) placed = queuedBehind(holder.task, encoded);
     expectedClaim = claim;
     return AGAIN;
   };
@@ -100,18 +109,16 @@ export async function enqueueClaimed(
   }
 }
 
-/** Returns `undefined` if the claim is obsolete, and `AGAIN` if its holder changes meanwhile. */
+/** Returns `undefined` if the call needs a task of its own, and `AGAIN` if the holder changes meanwhile. */
 async function joinHolder(
   store: Store,
   now: number,
   encoded: EncodedSpec,
-  claim: Entry,
+  holder: Holder,
   revision: number,
   extras: EnqueueExtras,
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
   const { spec, debounce, caller } = encoded;
-  const holder = await readClaimHolder(store, claim, now);
-  if (!holder) return undefined;
   if (spec.collected && holder.task) return addItem(store, now, encoded, holder.task, extras);
   // A debounce with the key of a list, as from another release, must not replace its items.
   if (holder.task?.spec.collected) return undefined;

@@ -215,3 +215,25 @@ test("an erasure leaves no record with the key, also of full lists", async () =>
   const texts = entries.map(({ key, value }) => `${key} ${Buffer.from(value)}`);
   expect(texts.filter((text) => text.includes("annabel"))).toEqual([]);
 });
+
+test("under unfinished: 1, the list of a slow call runs after those that were stored first", async () => {
+  await using world = createWorld();
+  const lists: number[][] = [];
+  const define = () =>
+    collected<Note>(
+      { name: "notify", limit: { key: ({ user }) => user, unfinished: 1 } },
+      { ...OPTIONS, size: 2 },
+      (notes) => void lists.push(numbersIn(notes)),
+    );
+  const [notify, elsewhere] = [define(), define()];
+  const app = await world.app([notify]);
+  await world.app([elsewhere]);
+  const slow = await world.hold(putting("task/"), () => elsewhere.delay(note(2)));
+  await world.clock.advance(1_000);
+  for (const n of [0, 1]) await notify.delay(note(n));
+  expect((await slow.release()).created).toBe(true);
+  for (const n of [3, 4, 5]) await notify.delay(note(n));
+  await world.drive(app.createWorker().start());
+  await world.until(() => lists.length === 3);
+  expect(lists.flat()).toEqual(range(6));
+});
