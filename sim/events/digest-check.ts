@@ -92,7 +92,8 @@ function checkList(list: ListRun, added: ReadonlyMap<number, Added>, skewMs: num
     return;
   }
   if (items.length > DIGEST.size) fail("G3", id, `it has ${items.length} items`);
-  const earlyMs = first.from + DIGEST.waitMs - at;
+  const begunAt = Math.min(...items.map(({ n }) => (added.get(n) as Added).from));
+  const earlyMs = begunAt + DIGEST.waitMs - at;
   if (items.length < DIGEST.size && earlyMs > skewMs + ROUNDING_MS) {
     fail("G3", id, `it has begun ${Math.round(earlyMs)} ms early, with ${items.length} items`);
   }

@@ -100,7 +100,8 @@ test.each([
     file: ADD_ITEM,
     find: "state?.takenAt !== undefined",
     replace: 'state?.state === "running"',
-    caughtBy: "G1 G4",
+    also: { file: "src/broker/moves/claim-holder.ts", find: " && !hasBegun(current)", replace: "" },
+    caughtBy: "G4",
   },
   {
     name: "the pause of a type does not void the takes that are under way",
