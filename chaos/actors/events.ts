@@ -27,7 +27,7 @@ export interface EventUserOptions {
 }
 
 const RETRY_MS = 1_000;
-const PACE_MS = 500;
+const PACE_MS = 300;
 const SQL_MS_MAX = 5_000;
 
 /** Runs the tasks in a worker, and makes the calls in a producer. */

@@ -7,6 +7,7 @@ import {
   workerKey,
   workerOfInFlightKey,
 } from "../../src/task/keys/keyspace.ts";
+import { REQUEST_PROGRESS_KEY } from "../../src/task/keys/request-keys.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { isDamaged } from "../record-faults.ts";
 import type { Recorded } from "../recorder.ts";
@@ -62,8 +63,8 @@ export async function leftovers(store: Store, rest: Rest): Promise<string[]> {
     .map(({ key }) => key)
     // The key that refuses new tasks stays as the last Beat has left it, until the next one leads.
     .filter((key) => !isHeartbeatKey(key) && key !== ADMISSION_KEY)
-    // Like `meta`, the rule for compaction belongs to the namespace, not to a process.
-    .filter((key) => key !== HISTORY_KEY);
+    // Like `meta`, these belong to the namespace, not to a process.
+    .filter((key) => key !== HISTORY_KEY && key !== REQUEST_PROGRESS_KEY);
   const under = (prefixes: readonly string[]) => (key: string) =>
     prefixes.some((prefix) => key.startsWith(prefix));
   const needed = keys.filter((key) => !under(COUNTING)(key));
