@@ -65,7 +65,7 @@ export function defineEventTasks(host: Host) {
     ...COMMON,
     retention: 0,
     run: recorded(host, async ({ n }: { n: number }, { id }) => note({ kind: "receipt", id, n })),
-    onFailed: ({ id, input: { n } }) => note({ kind: "receipt", id, n }),
+    onFailed: ({ id, input: { n } }: FailedTask<{ n: number }>) => note({ kind: "receipt", id, n }),
   });
   const event = defineEvent("news", (news: News, to) => {
     const { n, tag, cancels } = news;

@@ -24,7 +24,7 @@ async function verdictOn(...told: readonly string[]): Promise<string> {
   }
   const evidence: Evidence = {
     ...{ ledger, runs: [], ops: [], sessions: [], broken: [], otherwise: [], events: new Map() },
-    ...{ keys: [], told: 0, acts: told.length, actsCut: 0 },
+    ...{ keys: [], notes: [], told: 0, acts: told.length, actsCut: 0 },
   };
   const { history } = recorder;
   const verdict = judge({
