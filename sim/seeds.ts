@@ -93,7 +93,7 @@ export interface SeedsTask extends WorldOptions {
   readonly count: number;
   /** Let each seed choose its kind of world. */
   readonly mixed?: boolean;
-  /** Let some have events, repeat names, upgrade or add limits. Not for regressions and known bugs. */
+  /** Let some have events, repeats, an upgrade or added limits. Not for known bugs. */
   readonly mayVary?: boolean;
   /** Run each seed twice and compare the events. */
   readonly twice?: boolean;

@@ -32,7 +32,7 @@ const HELD = [
 ];
 /** Keys of processes: must be gone when every process has stopped. */
 const PRESENT = ["worker/", "reclaimed/", "blocked/", "agent/", "beat/"];
-/** Keys that remain when all tasks are gone; that of a lost call for a day, and an id's for four. */
+/** Keys that remain when all tasks are gone; the records of lost calls and of ids do for days. */
 const LASTING = [
   "meta",
   "lane/",

@@ -109,7 +109,7 @@ export async function enqueueClaimed(
   }
 }
 
-/** Returns `undefined` if the call needs a task of its own, and `AGAIN` if the holder changes meanwhile. */
+/** Returns `undefined` if the call needs its own task, and `AGAIN` if the holder has changed. */
 async function joinHolder(
   store: Store,
   now: number,
