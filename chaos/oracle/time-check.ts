@@ -1,4 +1,5 @@
 import { EPOCH_MS } from "../../sim/engine/life-clock.ts";
+import { DIGEST } from "../../sim/events/notes.ts";
 import type { Finding } from "../../sim/oracle/finding.ts";
 import { beginsUndo, type TaskStep } from "../../sim/oracle/task-step.ts";
 import type { Ledger } from "../../sim/world/ledger.ts";
@@ -42,6 +43,8 @@ export class TimeCheck {
       // that agent.
       if (this.#ledger.moved.has(id) || waited.asleep || waited.calls) continue;
       if (beginsUndo(before, next)) continue;
+      // A full list is due at once.
+      if (task.spec?.collected && Object(task.spec.input).length === DIGEST.size) continue;
       if (this.#wasRetried(id, next.at - EPOCH_MS, skewMs)) continue;
       const early = dueAt - at - skewMs;
       if (early > ROUNDING_MS) {
