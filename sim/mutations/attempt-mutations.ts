@@ -93,8 +93,8 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/broker/moves/take.ts",
-        find: "otherwise: [key, settingsKey], witness: stateKey };",
-        replace: "otherwise: [key, settingsKey] };",
+        find: "if (!record.parent) return { guards, writes, otherwise, witness: stateKey };",
+        replace: "if (!record.parent) return { guards, writes, otherwise };",
       },
     ],
     caughtBy: ["I2"],

@@ -145,8 +145,8 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: "src/broker/retry/next-run.ts",
-        find: "limits }: TakenInput): SpecRecord",
-        replace: "limits }: TakenInput, readyAt: number): SpecRecord",
+        find: "taken: TakenInput): SpecRecord",
+        replace: "taken: TakenInput, readyAt: number): SpecRecord",
       },
     ],
     caughtBy: ["R9"],
