@@ -60,7 +60,7 @@ test.each([
     name: "a repeat takes a new moment",
     file: "src/app/event-send.ts",
     find: "if (earlier) return earlier;",
-    replace: "if (earlier) return { asOf: (await beginSend(store, undefined, 0)).asOf };",
+    replace: "if (earlier) return beginSend(store, undefined, 0, services.nextSequence);",
     also: {
       find: "once === undefined ? nextSequence() : String(asOf)",
       replace: "once ?? nextSequence()",
