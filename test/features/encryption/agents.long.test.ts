@@ -20,7 +20,7 @@ test("an agent without the key leaves the task waiting until it has one", async 
 });
 
 test.each([
-  ["the task", {}],
+  ["the task", withKeys(KEY_B)],
   ["the agent's stored failure", withKeys(KEY_A)],
 ])("a call is not repeated after a worker could not decode %s", async (_, options) => {
   await using cluster = await openCluster([format], withKeys(KEY_A, KEY_B));
