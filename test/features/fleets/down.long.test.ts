@@ -287,7 +287,7 @@ test.concurrent.each(["retry", "edit"])(
     await tasks.retry("a", how === "retry" ? { input } : { in: "1h" });
     if (how === "edit") await tasks.edit("a", { input });
     await tasks.cancel("a");
-    await tasks.retry("a");
+    await tasks.retry("a", { in: 0 });
     expect((await fleet.reason("a", "limit")).text).toContain("Node a holds the permit");
     expect(fleet.nodesCalled()).toEqual(["a"]);
   },
