@@ -266,5 +266,7 @@ test.concurrent.for(WAYS.slice(1))("matrix: $name passes odd values as delay doe
   });
   // The type jsonb cannot hold these, so PostgreSQL refuses them.
   const jsonb = way.isSql && { "a NUL character": "refused", "half a surrogate pair": "refused" };
-  expect({ ...control, ...jsonb }).toMatchObject(await arrivals(way));
+  // Only a handler may pass NaN. It arrives as a number, whose JSON is null.
+  const nan = way.name.startsWith("ctx.") && { NaN: "number null" };
+  expect({ ...control, ...jsonb, ...nan }).toMatchObject(await arrivals(way));
 });
