@@ -29,6 +29,8 @@ export class HookCheck implements HookScene {
   readonly #callers = new Set<string>();
   /** The hooks that a person has retried. */
   readonly #retried = new Set<string>();
+  /** The hooks whose task was removed, and whose id a new task has got, as from a late request. */
+  readonly #ofFormerTasks = new Set<string>();
 
   fail(invariant: Finding["invariant"], subject: string, what: string): void {
     this.findings.push({ invariant, revision: this.#revision, subject, what });
@@ -87,6 +89,9 @@ export class HookCheck implements HookScene {
     const added = [...specs.values()].filter(({ id }) => !tasks.get(id)?.spec);
     const created = added.flatMap(({ id, hookOf }) => (hookOf ? [{ id, of: hookOf.id }] : []));
     this.history.step(batch);
+    for (const [hook, of] of this.hooks) {
+      if (added.some(({ id }) => id === of)) this.#ofFormerTasks.add(hook);
+    }
     for (const { id, of } of created) {
       this.hooks.set(id, of);
       this.#cancels.created(id, of);
@@ -122,11 +127,12 @@ export class HookCheck implements HookScene {
     this.takes += 1;
     const { tasks } = this.history;
     const state = tasks.get(this.hooks.get(id) ?? "")?.state?.state;
-    if (state && state !== "failed" && state !== "expired" && !this.#callers.has(id)) {
+    const isBound = (hook: string) => !this.#callers.has(hook) && !this.#ofFormerTasks.has(hook);
+    if (state && state !== "failed" && state !== "expired" && isBound(id)) {
       this.fail("H2", id, `the hook is taken although its task is ${state}`);
     }
     for (const [hook, task] of this.hooks) {
-      if (!this.isOpen(hook) || this.#callers.has(hook)) continue;
+      if (!this.isOpen(hook) || !isBound(hook)) continue;
       if (task === id) this.fail("H2", id, `it is taken although its hook ${hook} has not ended`);
       else if (this.#awaits(id, hook, task)) {
         this.fail("H4", id, `it is taken although the hook of its forgotten step ${task} is open`);
