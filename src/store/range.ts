@@ -17,6 +17,11 @@ export function keyRange(key: string): KeyRange {
   return { start: key, end: afterKey(key) };
 }
 
+/** Whether the range is that of {@link keyRange}. */
+export function isSingleKey({ start, end }: KeyRange): boolean {
+  return end.length === start.length + 1 && end.endsWith("\0") && end.startsWith(start);
+}
+
 /** The smallest text that sorts after `key`; the next page starts there. */
 export function afterKey(key: string): string {
   return `${key}\0`;

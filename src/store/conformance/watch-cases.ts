@@ -38,6 +38,19 @@ async function putTimes(store: Store, times: number): Promise<string[]> {
 
 /** What a watch delivers. */
 export const watchCases: StoreCases = {
+  "watch: each of many watches of single keys gets its own change": async ({ store }) => {
+    const keys = Array.from({ length: 60 }, (_, n) => `key/${n}`);
+    const start = await write(store, putValue("start", "1"));
+    const seen = Promise.all(keys.map((key) => collect(store, keyRange(key), start, 1)));
+    // Small and large commits reach a watch in different ways. The last watches go first.
+    const expected: string[] = [];
+    for (const group of [keys.slice(58), keys.slice(18, 58), keys.slice(0, 18)]) {
+      const revision = await write(store, ...group.map((key) => putValue(key, "1")));
+      expected.unshift(...group.map((key) => `${revision} put ${key}=1`));
+    }
+    assert.deepEqual((await seen).flatMap(lines), expected);
+  },
+
   "watch: it delivers what happened since a past revision": async ({ store }) => {
     const first = await write(store, putValue("a", "1"));
     const second = await write(store, putValue("a", "2"), putValue("b", "1"));

@@ -1,5 +1,5 @@
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
-import { keyRange, prefixRange, unlessTooLarge } from "../range.ts";
+import { isSingleKey, prefixRange, unlessTooLarge } from "../range.ts";
 import type { RangeOptions, RangePage, Revision } from "../store.ts";
 import { storedRevision } from "./change.ts";
 import { type PastQuery, type RangeQuery, readEntry, readRange, requireKnown } from "./reading.ts";
@@ -88,10 +88,10 @@ export class Past {
   /** Chooses what to scan for: all keys, to be cached, or only the keys of this query. */
   #findOrCreate({ range, revision, count }: PastQuery): Undone {
     const cached = this.#cache.find((each) => each.revision === revision);
-    const isSingleKey = range.end === keyRange(range.start).end && !count;
+    const isOneEntry = isSingleKey(range) && !count;
     // For one existing key, such as a heartbeat, the scan can stop at its first change.
     const keyExists = () => this.#read((tables) => readEntry(tables, range.start)) !== undefined;
-    if (!cached && isSingleKey && keyExists()) return new Undone(revision, range, true);
+    if (!cached && isOneEntry && keyExists()) return new Undone(revision, range, true);
     if (this.#uncachedRevisions.has(revision)) return new Undone(revision, range);
     const undone = cached ?? new Undone(revision, prefixRange(""));
     this.#cache = [undone, ...this.#cache.filter((each) => each !== undone)];

@@ -8,7 +8,7 @@
  */
 import { requireInteger } from "../../base/values/options.ts";
 import { KEY_BYTES_MAX, PAGE_BYTES, RANGE_LIMIT_MAX } from "../limits.ts";
-import { type KeyRange, keyRange, withoutValue } from "../range.ts";
+import { isSingleKey, type KeyRange, withoutValue } from "../range.ts";
 import type { Entry, RangeOptions, RangePage, Revision } from "../store.ts";
 import { HistoryLostError, StoreUnavailableError } from "../store-errors.ts";
 import { storedRevision } from "./change.ts";
@@ -93,8 +93,8 @@ export function readRange(
 }
 
 /** Whether the range is a single key that is there, and was last written before the revision. */
-function isUnchanged(tables: Tables, { start, end }: KeyRange, revision: Revision): boolean {
-  const entry = end === keyRange(start).end ? readEntry(tables, start) : undefined;
+function isUnchanged(tables: Tables, range: KeyRange, revision: Revision): boolean {
+  const entry = isSingleKey(range) ? readEntry(tables, range.start) : undefined;
   return entry !== undefined && entry.modRevision <= revision;
 }
 

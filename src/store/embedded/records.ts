@@ -2,6 +2,8 @@
  * Encodes and decodes the values ("records") that the embedded store keeps in its LMDB tables: the
  * current entry of each key, the log of changes, and leases.
  */
+
+import { ChangedKeys } from "../changed-keys.ts";
 import type { KeyRange } from "../range.ts";
 import type { Entry, LeaseId, Revision, WatchEvent } from "../store.ts";
 import type { KeyBytes } from "./tables.ts";
@@ -203,7 +205,10 @@ export function concernedBy<Watcher extends { readonly range: KeyRange }>(
 ): Watcher[] {
   const bytes = asBuffer(record);
   const concerned: Watcher[] = [];
-  let unmatched = watchers.map((watcher) => ({ watcher, bounds: boundsOf(watcher.range) }));
+  const changed = new ChangedKeys(() => keysIn(bytes));
+  let unmatched = watchers
+    .filter(({ range }) => changed.mayTouch(range))
+    .map((watcher) => ({ watcher, bounds: boundsOf(watcher.range) }));
   for (let at = NUMBER_BYTES; at < bytes.length && unmatched.length > 0;) {
     const keyAt = at + LENGTH_BYTES;
     const keyEnd = fieldEnd(bytes, at);
@@ -216,6 +221,14 @@ export function concernedBy<Watcher extends { readonly range: KeyRange }>(
     at = fieldEnd(bytes, fieldEnd(bytes, keyEnd));
   }
   return concerned;
+}
+
+function* keysIn(record: Buffer): Generator<string, void> {
+  for (let at = NUMBER_BYTES; at < record.length;) {
+    const keyEnd = fieldEnd(record, at);
+    yield record.toString("latin1", at + LENGTH_BYTES, keyEnd);
+    at = fieldEnd(record, fieldEnd(record, keyEnd));
+  }
 }
 
 /** Where a length-prefixed field ends. */

@@ -6,7 +6,7 @@
  * always share a statement. A watch at 120 joins a read after 100 only if that fetches few changes
  * which it already has: for example, if its last change was at 103.
  */
-import { afterKey } from "../range.ts";
+import { isSingleKey } from "../range.ts";
 import type { Revision } from "../store.ts";
 import type { Subscription } from "../watch-subscription.ts";
 
@@ -44,8 +44,7 @@ export function logReadsFor(watches: readonly LaggingWatch[], newest: Revision):
 function mayJoin({ watch, position }: LaggingWatch, { after }: LogRead, newest: Revision): boolean {
   if (position === after) return true;
   if (position > newest || newest - after > RECENT_REVISIONS) return false;
-  const isSingleKey = watch.range.end === afterKey(watch.range.start);
   // The feed is the watch's buffer. From its position to the watch's, the range has no changes.
   const lastChangeAtMost = watch.feed.position;
-  return isSingleKey || lastChangeAtMost - after <= OVERLAP_REVISIONS_MAX;
+  return isSingleKey(watch.range) || lastChangeAtMost - after <= OVERLAP_REVISIONS_MAX;
 }

@@ -6,6 +6,7 @@
  * created the entry, at version 1. A delete of a key that existed has really deleted it. For any
  * other write, only the server knows the event.
  */
+import { ChangedKeys } from "../changed-keys.ts";
 import type { Part } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent } from "../store.ts";
@@ -14,12 +15,20 @@ import type { Revision, WatchEvent } from "../store.ts";
 export interface OwnCommit {
   readonly revision: Revision;
   readonly parts: readonly Part[];
+  readonly changed: ChangedKeys;
+}
+
+/** Describes the commit that has applied `parts`. */
+export function ownCommit(revision: Revision, parts: readonly Part[]): OwnCommit {
+  const keys = () => parts.flatMap(({ writes }) => writes.map(({ key }) => key));
+  return { revision, parts, changed: new ChangedKeys(keys) };
 }
 
 /** The commit's events in `range`; `undefined` if the guards do not prove all of them. */
 export function ownEvents(commit: OwnCommit, range: KeyRange): WatchEvent[] | undefined {
   const modRevision = commit.revision;
   const events: WatchEvent[] = [];
+  if (!commit.changed.mayTouch(range)) return events;
   for (const { guards, writes } of commit.parts) {
     for (const write of writes) {
       const { key } = write;
