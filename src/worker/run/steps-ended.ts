@@ -14,15 +14,17 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { remember } from "../../base/collections/remember.ts";
 import type { ParentSnapshot } from "../../broker/moves/parent-update.ts";
 import { keyUnchanged } from "../../store/part.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import { clampPercent, progressWrite, STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
 
 const PERIOD_MS = 1_000;
+const REMEMBERED_MAX = 1_000;
 
 interface Counted {
   /** Revision of the state in which the task sleeps. */
@@ -33,11 +35,19 @@ interface Counted {
   readonly ended: number;
 }
 
+/** The progress that this worker has given a task during the sleep with that revision. */
+interface Written {
+  readonly sleep: Revision;
+  readonly entry: Pick<Entry, "key" | "value" | "modRevision">;
+}
+
 /** Counts the ended steps of sleeping tasks. */
 export class StepsEnded {
   readonly #store: Store;
   readonly #runtime: Runtime;
   #countedByParent = new Map<string, Counted>();
+  /** By task id. It saves the reads for the next write, whose guards check it. */
+  readonly #lastWritten = new Map<string, Written>();
   #isReportScheduled = false;
 
   constructor(store: Store, runtime: Runtime) {
@@ -76,10 +86,9 @@ export class StepsEnded {
   async #advanceProgress(id: string, counted: Counted): Promise<void> {
     const { revision, share, ended } = counted;
     const [stateKey, key] = [taskKey(id, "state"), taskKey(id, "progress")];
-    const state = await this.#store.get(stateKey);
-    // Most tasks have woken up by then.
-    if (state?.modRevision !== revision) return;
-    const entry = await this.#store.get(key);
+    const known = this.#lastWritten.get(id);
+    this.#lastWritten.delete(id);
+    const entry = known?.sleep === revision ? known.entry : await this.#readIfAsleep(id, revision);
     const before = entry && readOr(entry, decodeProgress);
     // Leave the progress alone unless it was computed from steps. The handler may have set its own.
     if (!entry || !before?.bySteps) return;
@@ -91,10 +100,18 @@ export class StepsEnded {
       at: this.#runtime.clock.now(),
     };
     const guards = [keyUnchanged(stateKey, revision), keyUnchanged(key, entry.modRevision)];
-    const part = { guards, writes: [progressWrite(id, progress)], witness: key };
-    const [result] = await this.#store.commit([part]);
-    // Another worker has changed the progress meanwhile. Try again in the next period.
-    if (!result?.applied) this.#add(id, counted);
+    const write = progressWrite(id, progress);
+    const [result] = await this.#store.commit([{ guards, writes: [write], witness: key }]);
+    // The task has woken up, or another worker has changed its progress. The next period will tell.
+    if (!result?.applied) return this.#add(id, counted);
+    const written = { key, value: write.value, modRevision: result.revision };
+    remember(this.#lastWritten, id, { sleep: revision, entry: written }, REMEMBERED_MAX);
+  }
+
+  /** Reads a task's progress, unless it has left the sleep at `revision`, as most have by then. */
+  async #readIfAsleep(id: string, revision: Revision): Promise<Entry | undefined> {
+    const state = await this.#store.get(taskKey(id, "state"));
+    return state?.modRevision === revision ? this.#store.get(taskKey(id, "progress")) : undefined;
   }
 }
 

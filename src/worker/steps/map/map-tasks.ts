@@ -20,7 +20,14 @@ import type { MapTally } from "../../../task/steps/step-record.ts";
 import { chunkKey, isSuccessItem, readAllSteps } from "../../../task/steps/step-record.ts";
 import type { Engine } from "../engine/step.ts";
 import { failureIn } from "./chunk-items.ts";
-import { indexInMap, itemsOf, nameOfInput, readMapChildren } from "./map-results.ts";
+import {
+  decodeChild,
+  indexInMap,
+  itemsOf,
+  nameOfInput,
+  readChildEntries,
+  successIn,
+} from "./map-results.ts";
 
 /** Open tasks with at most this many ended ones between them are read together. */
 const GAP_MAX = 50;
@@ -100,14 +107,24 @@ export class MapTasks {
 
   /** Reads the children that were still open. `newInputs` is empty if those are not known. */
   async read(createdCount: number, newInputs: readonly TakenInput[]): Promise<MapRead> {
+    const { host, journal } = this.#engine;
     while (this.#createdCount < createdCount) this.#open.add(this.#createdCount++);
     const open: OpenTask[] = [];
     let [seenAt, hasUnstarted] = [Number.POSITIVE_INFINITY, false];
     for (const [from, to] of rangesOf([...this.#open].sort((one, other) => one - other))) {
-      for await (const current of readMapChildren(this.#engine.host, this.#key, from, to)) {
+      for await (const read of readChildEntries(host, this.#key, from, to)) {
+        if (!this.#open.has(indexInMap(read))) continue;
+        // After a manual retry, the input in the spec is compared with the new one.
+        const success = journal.retry ? undefined : successIn(read);
+        if (success) {
+          this.#noteEnd(1, success.revision, success.state.at);
+          this.#open.delete(indexInMap(read));
+          continue;
+        }
+        const current = decodeChild(host, read);
+        if (!current) continue;
         // A child whose undos were retried has ended twice. Its first end counts, unless it reruns.
         const task = this.#runsAgain(current) ? current : (atFirstEnd(current) ?? current);
-        if (!this.#open.has(indexInMap(task))) continue;
         if (isFinal(currentState(task.spec, task.state).state)) {
           if (!(await this.#count(task, newInputs))) this.toRerun.push(task);
           this.#open.delete(indexInMap(task));
@@ -148,11 +165,15 @@ export class MapTasks {
       this.hasSameInputs &&= await this.#keepsRecordedSuccesses(task, newInput);
     if (failedCount > 0 && this.#runsAgain(task)) return false;
     this.hasSameInputs &&= isDeepStrictEqual(newInput, spec.input);
-    this.inputs += errors.length;
     this.failed += failedCount;
     for (const [index, error] of errors.entries()) if (error) this.#noteFailure(task, index, error);
-    if (revision > this.last.revision) this.last = { revision, time: state?.at ?? 0 };
+    this.#noteEnd(errors.length, revision, state?.at ?? 0);
     return true;
+  }
+
+  #noteEnd(inputs: number, revision: Revision, time: number): void {
+    this.inputs += inputs;
+    if (revision > this.last.revision) this.last = { revision, time };
   }
 
   #noteFailure(task: StoredTask, index: number, error: TaskFailure): void {
