@@ -45,7 +45,8 @@ export const watchCases: StoreCases = {
     // Small and large commits reach a watch in different ways. The last watches go first.
     const expected: string[] = [];
     for (const group of [keys.slice(58), keys.slice(18, 58), keys.slice(0, 18)]) {
-      const revision = await write(store, ...group.map((key) => putValue(key, "1")));
+      const parts = group.map((key) => writes(putValue(key, "1")));
+      const revision = revisionOf(await store.commit(parts));
       expected.unshift(...group.map((key) => `${revision} put ${key}=1`));
     }
     assert.deepEqual((await seen).flatMap(lines), expected);
