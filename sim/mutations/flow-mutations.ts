@@ -287,7 +287,11 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     bug: "A worker takes step after step, and never a task that waits in the shard of a full worker.",
     source: "considered during development",
     edits: [
-      { file: "src/worker/take/next-taker.ts", find: " && helping.nothingWaits", replace: "" },
+      {
+        file: "src/worker/take/next-taker.ts",
+        find: " && helping.nothingWaits(step)",
+        replace: "",
+      },
       // Otherwise the worker finds those tasks between two steps, and follows their shards.
       {
         file: "src/worker/take/arbiter/helping.ts",

@@ -14,6 +14,7 @@ import type { SpaceGauge } from "../../broker/space/space-gauge.ts";
 import { stageOfTake } from "../../broker/space/stages.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
+import { priorityTextIn, priorityTextOf, type ReadyPosition } from "../../task/keys/ready-keys.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { limitsToPass } from "../../task/records/index-entries.ts";
 import type { ObstacleCode } from "../../task/records/process-records.ts";
@@ -193,6 +194,14 @@ export function freeSlotsIn(queue: string, here: StartDeps, idle = false): numbe
 /** Whether tasks of the queue start in order, whatever the number of workers. */
 export function isStrict(queue: string, { settings }: Pick<StartDeps, "settings">): boolean {
   return settings.of(queue).record.order === "strict";
+}
+
+/**
+ * Whether a workflow's next `step` may go before the task at `order` in `queue`. It passes only
+ * tasks of its own queue that have no higher priority.
+ */
+export function mayPass(step: ReadyPosition | undefined, queue: string, order: string): boolean {
+  return step?.queue === queue && priorityTextIn(order) >= priorityTextOf(step);
 }
 
 /** The queues of which no further task may start for lack of a slot; `*` stands for all. */

@@ -22,10 +22,18 @@ import {
   isIdleOrder,
   priorityTextIn,
   priorityTextOf,
+  type ReadyPosition,
 } from "../../task/keys/ready-keys.ts";
 import type { Arbiter } from "./arbiter/arbiter.ts";
 import type { Helping } from "./arbiter/helping.ts";
-import { freeSlotsIn, isStrict, obstacleTo, type StartDeps, waitsForSpace } from "./may-start.ts";
+import {
+  freeSlotsIn,
+  isStrict,
+  mayPass,
+  obstacleTo,
+  type StartDeps,
+  waitsForSpace,
+} from "./may-start.ts";
 import type { SlotTally } from "./slot-tally.ts";
 import type { KindAlternation, NextTask, TakingSource } from "./taking-source.ts";
 import type { TaskBatches } from "./task-batches.ts";
@@ -92,17 +100,21 @@ export class Picker {
 
   /**
    * Whether no ordinary task waits that this worker could start. That is certain only if a window
-   * has caught up with revision `since`, and no window has unread ordinary tasks.
+   * has caught up with revision `since`, and no window has unread ordinary tasks. Tasks that
+   * `step` may pass do not count.
    */
-  nothingWaits(since: Revision): boolean {
+  nothingWaits(since: Revision, step?: ReadyPosition): boolean {
     const followers = this.#sources();
     if (!followers.some(({ revision }) => revision >= since)) return false;
     return followers.every(({ queue, window }) => {
       // A task that was left to other workers counts too, so the window must claim it first.
       window.claimAbove?.(IDLE_LEVEL);
-      const { ordinaryCount, knownBefore } = window;
+      const { ordinaryCount, headOrder, knownBefore } = window;
       const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
-      return (isRead && ordinaryCount === 0) || freeSlotsIn(queue, this.#deps) <= 0;
+      if (isRead && ordinaryCount === 0) return true;
+      if (freeSlotsIn(queue, this.#deps) <= 0) return true;
+      const firstOrders = [headOrder, knownBefore].filter((order) => order !== undefined);
+      return step !== undefined && firstOrders.every((order) => mayPass(step, queue, order));
     });
   }
 

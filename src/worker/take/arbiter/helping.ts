@@ -24,9 +24,14 @@ import { mapConcurrent } from "../../../base/async/map-concurrent.ts";
 import { publish } from "../../../base/events/events.ts";
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision, Store } from "../../../store/store.ts";
-import { isIdleOrder, priorityTextIn, readyOrder } from "../../../task/keys/ready-keys.ts";
+import {
+  isIdleOrder,
+  priorityTextIn,
+  type ReadyPosition,
+  readyOrder,
+} from "../../../task/keys/ready-keys.ts";
 import type { Followers } from "../following.ts";
-import { freeSlotsIn, type StartDeps } from "../may-start.ts";
+import { freeSlotsIn, mayPass, type StartDeps } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
 import type { TaskBatches } from "../task-batches.ts";
 import { type Arbiter, STAGGER_MS } from "./arbiter.ts";
@@ -107,12 +112,18 @@ export class Helping {
     this.#search = new ShardSearch(deps.store, deps.runtime.clock);
   }
 
-  /** Whether no ordinary task is known to wait in other shards, and that knowledge is fresh. */
-  get nothingWaits(): boolean {
+  /**
+   * Whether no ordinary task is known to wait in other shards, and that knowledge is fresh. Tasks
+   * that `step` may pass do not count.
+   */
+  nothingWaits(step?: ReadyPosition): boolean {
     if (this.#deps.following.others.length === 0) return true;
     const now = this.#now;
     const waits = (hint: Hint) =>
-      hint.validFrom <= now && !isIdleOrder(hint.order) && this.#mayStartAt(hint);
+      hint.validFrom <= now &&
+      !isIdleOrder(hint.order) &&
+      !mayPass(step, hint.queue, hint.order) &&
+      this.#mayStartAt(hint);
     return now < this.#dueAt && !this.#hints.some(waits);
   }
 
