@@ -1,6 +1,6 @@
 /** Stores new jobs as tasks. */
 import { systemClock } from "../base/time/clock.ts";
-import type { DelayOptions, TaskHandle } from "../index.ts";
+import type { DelayOptions, EditOptions, TaskHandle } from "../index.ts";
 import { checkJobOptions, requireRemoval, settingsOf, timingOf, waitMsOf } from "./job-options.ts";
 import { isRemoved, type JobInput, pack } from "./stored-job.ts";
 import { changeAll, type StoredQueue } from "./stored-queue.ts";
@@ -100,17 +100,28 @@ function idIfNew(queue: StoredQueue, job: NewJob, handle: TaskHandle): string | 
 
 /** Deals with a call that has joined an existing task. */
 async function joined(queue: StoredQueue, job: NewJob, handle: TaskHandle): Promise<string> {
-  const { jobId, deduplication } = job.input.opts;
+  const { jobId } = job.input.opts;
   const isOwnId = !jobId || handle.id === queue.taskId(jobId);
   if (jobId && isOwnId) return (await freeId(queue, handle.id)) ? addJob(queue, job) : jobId;
   const task = await queue.app.tasks.get(handle.id);
   const held = task?.input as JobInput | undefined;
-  if (task?.state === "scheduled" && deduplication?.replace && handle.enqueued === "joined") {
-    const input = { ...job.input, opts: pack({ ...job.input.opts, jobId: held?.opts.jobId }) };
-    const edit = { input, in: waitMsOf(job.input.opts) };
-    await changeAll([task], ({ id }) => queue.app.tasks.edit(id, edit));
-  }
+  const edit = task?.state === "scheduled" && replacement(job, handle, held);
+  if (edit) await changeAll([task], ({ id }) => queue.app.tasks.edit(id, edit));
   return queue.jobId(handle.id, held);
+}
+
+/** What `replace` has yet to change in the delayed task that the call has joined. */
+function replacement(
+  { input }: NewJob,
+  { enqueued }: TaskHandle,
+  held: JobInput | undefined,
+): EditOptions | undefined {
+  const { replace, keepLastIfActive } = input.opts.deduplication ?? {};
+  if (!replace) return undefined;
+  const due = { in: waitMsOf(input.opts) };
+  // The enqueue has replaced the input, and only a debounce has postponed the task as well.
+  if (enqueued === "replaced") return keepLastIfActive ? due : undefined;
+  return { ...due, input: { ...input, opts: pack({ ...input.opts, jobId: held?.opts.jobId }) } };
 }
 
 /** Removes the task of a job that counts as removed. Returns whether to try the id again. */

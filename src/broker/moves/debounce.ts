@@ -13,6 +13,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { waitingState } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { type Tagged, tagsAfter } from "../../task/tags.ts";
 import { replaceInput } from "./change-spec.ts";
 import { move } from "./move.ts";
@@ -32,7 +33,8 @@ export interface DebouncedCall {
 /**
  * Lets a waiting task serve one more call: it becomes due `waitMs` after this call, but no later
  * than its `latestAt`, and takes the call's input if the options say so. Its expiry and its total
- * timeout move with it. The part applies if the task is unchanged since it was read.
+ * timeout move with it. With `again`, it keeps its due time. The part applies if the task is
+ * unchanged since it was read.
  */
 export function debouncePart(
   task: StoredTask,
@@ -42,7 +44,9 @@ export function debouncePart(
   const current = requireWaiting(task);
   // This call comes after the task's last change, even if this clock is behind.
   const at = Math.max(now, current.at);
-  const due = Math.min(at + how.waitMs, task.spec.debounce?.latestAt ?? at);
+  const due = how.again
+    ? keptDueTime(task.spec, current, at)
+    : Math.min(at + how.waitMs, task.spec.debounce?.latestAt ?? at);
   const { limits: _before, ...rest } = task.spec;
   const withInput =
     how.payload === "first"
@@ -55,13 +59,20 @@ export function debouncePart(
   const before = positionOf(task.spec, task.state);
   const position = { ...before, priority: Math.max(before.priority, priority) };
   const dueAt = due > at ? due : undefined;
-  const next = waitingState(current, at, { dueAt }, { ...position, kept });
+  const next = waitingState(current, at, { dueAt, dated: how.again }, { ...position, kept });
   const deadlines = deadlineWrites(spec);
   const written = new Set(deadlines.map(({ key }) => key));
   const gone = deadlineDeletes(task).filter(({ key }) => !written.has(key));
   const part = move(task, next, { spec, also: [...deadlines, ...gone] });
   // Another call may have written the same spec, but then it had the same effect.
   return { ...part, witness: taskKey(spec.id, "spec") };
+}
+
+/** When a waiting task is due; at most `at` if it is due already. */
+function keptDueTime(spec: SpecRecord, current: StateRecord, at: number): number {
+  const { createdAt, dueAt = createdAt } = spec;
+  const isDelayed = current.state === "scheduled" && !current.deferred;
+  return isDelayed ? (current.dueAt ?? dueAt) : Math.min(at, dueAt);
 }
 
 /** The spec with another due time, and with the deadlines that follow from it. */

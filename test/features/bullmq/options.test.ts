@@ -152,6 +152,31 @@ test("bullmq: keepLastIfActive runs once more, with the last data", async () => 
   expect((await completed).map(([, result]) => result)).toEqual([1, 3]);
 });
 
+test("bullmq: with keepLastIfActive, only replace moves a delayed job", async () => {
+  const { app, queue } = await open();
+  const hoursLeft = async (delay: number, replace: boolean) => {
+    const deduplication = { id: "d", keepLastIfActive: true, replace };
+    const { id } = await queue.add("a", 1, { delay: delay * 3_600_000, deduplication });
+    const task = await app.tasks.get(`bull-mail.${id}`);
+    return Math.round((Number(task?.dueAt) - Date.now()) / 3_600_000);
+  };
+  expect([await hoursLeft(2, false), await hoursLeft(0, false)]).toEqual([2, 2]);
+  expect([await hoursLeft(5, true), await hoursLeft(9, false)]).toEqual([5, 5]);
+  expect(await queue.getDelayedCount()).toBe(1);
+});
+
+test("bullmq: the refusal of too long a delay names the delay", async () => {
+  const { queue } = await open();
+  const year = 365 * 86_400_000;
+  const refusal = (opts: object) => expect(queue.add("a", 1, opts)).rejects;
+  await refusal({ delay: 11 * year }).toThrow(/^delay must be .* 10 years/);
+  await refusal({ delay: 1, timestamp: Date.now() + 11 * year }).toThrow(/^timestamp plus delay/);
+  const deduplication = { id: "d", ttl: 1_000, extend: true, replace: true };
+  await refusal({ delay: 2 * year, deduplication }).toThrow("delay must be at most a year");
+  const job = await queue.add("a", 1, { delay: 10 * year });
+  await expect(job.changeDelay(11 * year)).rejects.toThrow(/^delay must be/);
+});
+
 test("bullmq: concurrency bounds the running jobs, and autorun: false starts none", async () => {
   const { queue, work } = await open();
   const { pass, passed } = gate();

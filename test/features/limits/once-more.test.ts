@@ -43,6 +43,21 @@ test("unique: what is called for while a task runs is done once more, with the l
   expect(permitsIn(world)).toEqual([]);
 });
 
+test("unique: with again, the call that creates a task says when it is due", async () => {
+  await using world = createWorld();
+  const index = defineTask({ name: "index", unique: { key: "home", again: true }, run: String });
+  const app = await world.app([index]);
+  const first = await world.drive(index.delay("first", { in: "1h" }));
+  const { dueAt, createdAt } = (await world.drive(app.tasks.get(first.id))) ?? {};
+  expect(Number(dueAt) - Number(createdAt)).toBe(3_600_000);
+  for (const options of [{}, { in: "2h" }, { at: new Date(Number(createdAt) + 1_000) }] as const) {
+    await world.drive(index.delay("later", options));
+    const task = await world.drive(app.tasks.get(first.id));
+    expect(task).toMatchObject({ state: "scheduled", input: "later", dueAt });
+  }
+  await expect(index.delay("a", { id: "a" })).rejects.toThrow("id cannot be combined with unique");
+});
+
 test("unique: what has failed is not put over what was called for later", async () => {
   await using world = createWorld();
   const ran: string[] = [];

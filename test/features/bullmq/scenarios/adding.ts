@@ -1,4 +1,5 @@
 /** Scenarios of the options of a new job. */
+import { gate, next } from "../quick.ts";
 import { DAY, HOUR, namesOf, pick, type Scenarios } from "./scene.ts";
 
 export const OPTIONS: Scenarios = {
@@ -15,6 +16,33 @@ export const OPTIONS: Scenarios = {
     const ran = namesOf(await scene.runDue()).sort();
     const delayed = await queue.getDelayed();
     return { ran, delayed: delayed.map((job) => [job.name, job.delay, job.timestamp - now]) };
+  },
+
+  async "keepLastIfActive with a delay keeps one job behind the active one"(scene) {
+    const { queue } = scene;
+    const add = (data: number, delay: number, replace = false) =>
+      queue.add("a", data, { delay, deduplication: { id: "d", keepLastIfActive: true, replace } });
+    const first = await add(1, HOUR);
+    // Difference: without `replace`, BullMQ keeps the first data of a job that is not active.
+    const joined = [(await add(1, 0)).id === first.id, await queue.getDelayedCount()];
+    const replacing = await add(2, DAY, true);
+    const replaced = (await queue.getDelayed()).map((job) => pick(job, "data delay"));
+    await replacing.promote();
+    await add(2, HOUR);
+    const promoted = [await queue.getDelayedCount(), await queue.getWaitingCount()];
+
+    const { pass, passed } = gate();
+    const worker = scene.work(({ data }) => passed.then(() => data), { concurrency: 2 });
+    const [firstEnd, ends] = [next(worker, "completed"), next(worker, "completed", 2)];
+    await next(worker, "active");
+    // Difference: these return the id of the kept job, which is delayed from now on.
+    for (const data of [3, 4]) await add(data, HOUR);
+    pass();
+    await firstEnd;
+    const kept = await queue.getDelayed();
+    await kept[0]?.promote();
+    const results = (await ends).map(([, result]) => result);
+    return { joined, replaced, promoted, kept: kept.map(({ data }) => data), results };
   },
 
   async "clean takes a job's age from its timestamp"(scene) {
