@@ -6,6 +6,7 @@ import { isUnrecoverable, UnrecoverableError } from "./errors.ts";
 import type { Job } from "./job.ts";
 import { backoffOf, JOB_PAUSE_MS_MAX } from "./job-options.ts";
 import { invalid } from "./refusals.ts";
+import { STALLED } from "./stalled-jobs.ts";
 import type { BackoffStrategy } from "./types.ts";
 
 /** Whether etask itself rules out a retry, as after a step that has failed. */
@@ -78,7 +79,7 @@ export class Stalls {
 /** The failure of a job that has stalled too often. */
 export function stalledError(cause: Error): Error {
   const message =
-    `job stalled more than allowable limit: its processor threw ${cause.name} (${cause.message}) ` +
+    `${STALLED}: its processor threw ${cause.name} (${cause.message}) ` +
     "without calling job.moveToDelayed or job.moveToWait first.";
   return Object.assign(new UnrecoverableError(message), { cause });
 }

@@ -222,7 +222,7 @@ export interface MetricsOptions {
   maxDataPoints?: number | undefined;
 }
 
-/** The options of a Worker. Of those about locks and metrics, only `lockDuration` has an effect. */
+/** The options of a Worker. `metrics`, `stalledInterval` and lock renewals have no effect. */
 export interface WorkerOptions extends QueueBaseOptions {
   name?: string | undefined;
   autorun?: boolean | undefined;
@@ -237,9 +237,11 @@ export interface WorkerOptions extends QueueBaseOptions {
   lockDuration?: number | undefined;
   lockRenewTime?: number | undefined;
   maximumRateLimitDelay?: number | undefined;
+  /** With 0, a job fails if its process dies while it runs. With more, it runs again. */
   maxStalledCount?: number | undefined;
   runRetryDelay?: number | undefined;
   skipLockRenewal?: boolean | undefined;
+  /** Like `maxStalledCount: 0`, and for the jobs of schedulers too. */
   skipStalledCheck?: boolean | undefined;
   stalledInterval?: number | undefined;
 }

@@ -36,7 +36,7 @@ import {
   unhandledErrorKey,
 } from "../../task/processes/stopping-key.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { lossesOf } from "../../task/records/current.ts";
+import { hasBegunInLayer, hasSteps, lossesOf } from "../../task/records/current.ts";
 import { afterLoss } from "../../task/records/next-counts.ts";
 import { type Changes, toEnded, toPending } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
@@ -87,6 +87,8 @@ export interface RescuePart {
  *
  * 1. A cancel was requested: the task is cancelled.
  * 2. It has begun under `atMostOnce` (`state.began`): it fails, because its outcome is unknown.
+ *    The job of a layer only gets that error in its history, so that the layer ends it by its own
+ *    rules. One with steps fails here, because the layer could not replay them without going on.
  * 3. It is blamed for killing its workers, and no outage explains the loss: it fails.
  * 4. Otherwise it returns to its old position in the queue.
  */
@@ -123,8 +125,9 @@ export function rescuePart(
     const cancelDeletes = cancelRequestDeletes(spec.id, lostWorker);
     return endAs("cancelled", { cancel: cancelFacts(cancel) }, cancelDeletes);
   }
-  if (state.began) {
-    const error = outcomeUnknown(spec, `its worker ${lostWorker} was lost`);
+  const cutOff = hasBegunInLayer(spec, state) ? jobCutOff(lostWorker) : undefined;
+  if (state.began && (!cutOff || hasSteps(state))) {
+    const error = cutOff ?? outcomeUnknown(spec, `its worker ${lostWorker} was lost`);
     return endAs("failed", { error, reason: "worker-lost" });
   }
   if (blame.mustFail && !isAfterOutage) {
@@ -133,8 +136,8 @@ export function rescuePart(
   }
   const position = positionOf(spec, state);
   const pending = toPending(state, at, { ...changes, ...position, reserved: state.reserved });
-  const outcome = workerEnd.wasStopping ? "shutdown" : "worker-lost";
-  const history = attemptWrite(spec.id, state, at, outcome);
+  const outcome = workerEnd.wasStopping && !cutOff ? "shutdown" : "worker-lost";
+  const history = attemptWrite(spec.id, state, at, outcome, cutOff);
   return { part: movePart(spec, state, pending, { guards, also: [history] }), state: "pending" };
 }
 
@@ -157,6 +160,14 @@ function countedLosses(
 export function outcomeUnknown(task: TaskInTree, why: string): TaskFailure {
   const { stack: _ours, ...failure } = failureOf(new OutcomeUnknownError(task, why));
   return failure;
+}
+
+function jobCutOff(worker: string): TaskFailure {
+  return {
+    name: "OutcomeUnknownError",
+    code: "OUTCOME_UNKNOWN",
+    message: `The job had already started when its worker ${worker} was lost.`,
+  };
 }
 
 function workerLost(workers: readonly string[], lost: number): TaskFailure {

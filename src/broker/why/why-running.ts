@@ -16,7 +16,7 @@ import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
-import { hasSteps } from "../../task/records/current.ts";
+import { hasBegunInLayer, hasSteps } from "../../task/records/current.ts";
 import type { CancelRecord, FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
@@ -137,9 +137,10 @@ function whyWorkerSilent(task: StoredTask, worker: SilentWorker, isAtNode: boole
 }
 
 /** The state has `began` once work under `atMostOnce` has begun. */
-function outcomeOfExpiry({ state, cancel }: StoredTask, isAtNode: boolean): string {
+function outcomeOfExpiry({ spec, state, cancel }: StoredTask, isAtNode: boolean): string {
   if (cancel) return "the task, which was asked to stop, is released";
   if (isAtNode) return "another worker can take the task over";
+  if (state && hasBegunInLayer(spec, state)) return "the job, which must not run twice, fails";
   if (state?.began) return "the task, which has atMostOnce, fails with an unknown outcome";
   return "the task returns to its queue";
 }
@@ -151,8 +152,10 @@ function whyWorkerGone(task: StoredTask, workers: readonly LiveWorker[], isAtNod
   const others = workers.some(({ concurrency }) => concurrency > 0);
   const remedy = others ? undefined : template("etask worker --app FILE");
   if (state?.began && !isAtNode) {
-    const next = "It has atMostOnce, so it fails unless that worker is back within one lease";
-    return because("worker-gone", `${gone}. ${next}`, remedy);
+    const isJob = hasBegunInLayer(spec, state);
+    const rule = isJob ? "It must not run twice" : "It has atMostOnce";
+    const next = `${rule}, so it fails unless that worker is back within one lease`;
+    return because("worker-gone", `${gone}. ${next}`, isJob ? undefined : remedy);
   }
   const verb = isAtNode ? "take it over" : "requeue it";
   const next = others

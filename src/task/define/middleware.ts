@@ -65,6 +65,12 @@ export interface AttemptCall extends TaskContext {
   readonly hasRunSteps?: boolean;
   /** @internal */
   readonly attemptHold?: AttemptHold;
+  /**
+   * @internal For a layer: stores that the attempt begins its work. It then outlives a lost lease.
+   * If its worker is lost all the same, the attempt's record gets the error `OUTCOME_UNKNOWN`.
+   * Rejects if the attempt has to stop.
+   */
+  recordBegin?(): Promise<void>;
   /** The schedule that created the task. */
   readonly schedule: string | undefined;
   /**

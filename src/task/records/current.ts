@@ -169,8 +169,16 @@ export function mayHaveCalls(state: StateRecord): boolean {
  * Whether an ended task had `atMostOnce`. If the task was enqueued by name or through a
  * declaration, its spec may lack the option. But the worker then wrote `began` to its state.
  */
-export function hadAtMostOnce({ atMostOnce }: SpecRecord, end: StateRecord): boolean {
-  return Boolean(atMostOnce || end.began);
+export function hadAtMostOnce(spec: SpecRecord, end: StateRecord): boolean {
+  return Boolean(spec.atMostOnce || end.began) && !hasBegunInLayer(spec, end);
+}
+
+/**
+ * Whether the state's `began` is there because a layer has asked for it, and not for `atMostOnce`;
+ * see `worker/run/at-most-once.ts`.
+ */
+export function hasBegunInLayer(spec: SpecRecord, { began }: StateRecord): boolean {
+  return began !== undefined && spec.ownWorker !== undefined && !spec.atMostOnce;
 }
 
 /**

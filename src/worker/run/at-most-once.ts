@@ -9,6 +9,9 @@
  * process that rescues its tasks does (`broker/moves/rescue.ts`), unless the worker has come back
  * for them (`worker/reclaim.ts`). If the handler still succeeds afterwards, `keepLateResult` stores
  * its result for the person who checks the task.
+ *
+ * A layer may have `began` written for a single attempt (`AttemptCall.recordBegin`). That attempt
+ * is protected from interruptions in the same way, but errors and retries follow the usual rules.
  */
 
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -46,8 +49,8 @@ export interface OnceRun
   readonly acceptingAgent: string | undefined;
   /** Resolves when no write of the task's state is under way. */
   readonly stateWritten: Promise<void> | undefined;
-  /** The task has `atMostOnce` and has begun, so it must not begin again. */
-  readonly mustNotRepeat: boolean;
+  /** It has begun under `atMostOnce` or in a layer, so an interruption must not requeue it. */
+  readonly mustNotRestart: boolean;
   hasBegun: boolean;
 }
 
@@ -84,7 +87,7 @@ async function writeBegun(
 
 /** Replaces `released`, which would requeue the task, by a failure if the task has begun. */
 export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
-  if (outcome.kind !== "released" || !run.mustNotRepeat) return outcome;
+  if (outcome.kind !== "released" || !run.mustNotRestart) return outcome;
   // A workflow that only waits for steps may be requeued, because a replay repeats none of them.
   // The exception is a `ctx.step` that was stopped half-way.
   const loop = run.workflow?.loop;

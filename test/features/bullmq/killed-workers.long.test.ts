@@ -6,6 +6,7 @@ import { dropSessions } from "../../support/sessions.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import type { Stage } from "./judge/player.ts";
 import { startBullMq } from "./judge/real-bullmq.ts";
+import { next } from "./quick.ts";
 
 const RUNNING = 4;
 const KEPT = { removeOnComplete: 100, removeOnFail: 100 };
@@ -77,6 +78,62 @@ async function outcomesAfterKill(
   }
 }
 
+const STALLED = "job stalled more than allowable limit";
+const ONCE = { maxStalledCount: 0 };
+
+/** With `maxStalledCount: 0`, the jobs that ran have failed, whatever their attempts. */
+const OUTCOMES_OF_ONCE = {
+  runs: ["waiting"],
+  failed: JOBS.slice(0, RUNNING).map(({ name }) => ({
+    name,
+    failedReason: STALLED,
+    attemptsMade: 1,
+    attemptsStarted: 2,
+    stalledCounter: 1,
+  })),
+};
+
+/** The same for Workers with `maxStalledCount: 0`. */
+async function outcomesOfOnce(
+  { library: { Queue, Worker }, options }: Stage,
+  start: () => Program,
+  expireLease: () => Promise<void>,
+) {
+  const queue = new Queue("mail", options);
+  const jobs = await queue.addBulk(JOBS);
+  await using victim = start();
+  await victim.line(new RegExp(`running ${RUNNING}`));
+  const runs: string[] = [];
+  const heirOptions = { ...options, ...ONCE, stalledInterval: 100 };
+  const heir = new Worker("mail", async ({ name }) => runs.push(name), heirOptions);
+  try {
+    const failures = next(heir, "failed", RUNNING);
+    await next(heir, "completed");
+    victim.signal("SIGKILL");
+    await victim.ended;
+    await expireLease();
+    expect((await failures).map(([, error]) => error.message)).toEqual(
+      Array(RUNNING).fill(STALLED),
+    );
+    const failed = jobs.slice(0, RUNNING).map(({ id }) => queue.getJob(String(id)));
+    return { runs, failed: await Promise.all(failed) };
+  } finally {
+    await heir.close();
+    await queue.close();
+  }
+}
+
+test("BullMQ fails the jobs of a killed worker with maxStalledCount: 0", async () => {
+  await using bullMq = await startBullMq();
+  const text = doomed(`require("./bench/peers/packages/node_modules/bullmq")`, {
+    ...bullMq.options,
+    lockDuration: 500,
+    skipStalledCheck: true,
+  });
+  const start = () => new Program(["-e", text]);
+  expect(await outcomesOfOnce(bullMq, start, async () => {})).toMatchObject(OUTCOMES_OF_ONCE);
+});
+
 test("BullMQ runs the jobs of a killed worker again, also those with one attempt", async () => {
   await using bullMq = await startBullMq();
   const text = doomed(`require("./bench/peers/packages/node_modules/bullmq")`, {
@@ -97,6 +154,20 @@ describe.each(scenarioStores)("$name", ({ open }) => {
       new Program(["--input-type=module", "-e", text], { ETASK_STORE: store.url });
     const stage = { library, options: { app } };
     expect(await outcomesAfterKill(stage, start, () => dropSessions(app))).toEqual(OUTCOMES);
+  });
+
+  test("with maxStalledCount: 0, they fail as they do on BullMQ", async () => {
+    await using store = await open();
+    await using app = await createApp({ store: store.url, logger: false });
+    const text = doomed(`await import("etask/bullmq")`, ONCE);
+    const start = () =>
+      new Program(["--input-type=module", "-e", text], { ETASK_STORE: store.url });
+    const expireLease = async () => {
+      const [running] = (await app.tasks.list({ state: "running" })).items;
+      await dropSessions(app, running?.attempts.at(-1)?.worker);
+    };
+    const outcomes = await outcomesOfOnce({ library, options: { app } }, start, expireLease);
+    expect(outcomes).toMatchObject(OUTCOMES_OF_ONCE);
   });
 
   test.each([1, 200_000])("data of %d characters from updateData outlasts a kill", async (size) => {

@@ -1,0 +1,40 @@
+/**
+ * Jobs that must not run again after their Worker has died.
+ *
+ * A Worker takes quick jobs ahead of time, so a lost attempt does not show that the processor was
+ * called. A Worker that {@link forbidsRestart} therefore records each begin first, as `atMostOnce`
+ * does. The rescue requeues such a job, and notes in its history that it was cut off. As in BullMQ,
+ * the Worker that takes it next fails it without calling the processor. So the failure has the
+ * usual events and removal.
+ *
+ * Other Workers record nothing. Whoever allows one restart can bear another, so they leave it to
+ * etask to fail a job that keeps crashing them (`broker/moves/suspects.ts`). That spares the jobs
+ * beside it, which a count of stalls would fail too.
+ */
+import type { TaskView } from "../index.ts";
+import { invalid } from "./refusals.ts";
+import type { JobInput } from "./stored-job.ts";
+import type { WorkerOptions } from "./types.ts";
+
+/** BullMQ's reason for the failure of a stalled job. */
+export const STALLED = "job stalled more than allowable limit";
+
+const UNENDED = ["running", "worker-lost", "shutdown"];
+
+/** Refuses what BullMQ refuses, such as the text "0". */
+export function checkStalledCount({ maxStalledCount = 1 }: WorkerOptions): void {
+  if (typeof maxStalledCount === "number" && !(maxStalledCount < 0)) return;
+  throw invalid("maxStalledCount", "a number from 0", maxStalledCount);
+}
+
+/** Whether a Worker of BullMQ with these options would never run this job again after a stall. */
+export function forbidsRestart(opts: WorkerOptions, { scheduler }: JobInput): boolean {
+  if (opts.skipStalledCheck) return true;
+  return (opts.maxStalledCount ?? 1) < 1 && scheduler === undefined;
+}
+
+/** Whether an attempt was lost after its recorded begin, and no Worker has ended one since. */
+export function wasCutOff({ attempts }: TaskView): boolean {
+  const lastEnd = attempts.findLastIndex(({ outcome }) => !UNENDED.includes(outcome));
+  return attempts.slice(lastEnd + 1).some(({ error }) => error?.code === "OUTCOME_UNKNOWN");
+}
