@@ -9,7 +9,7 @@
 import assert from "node:assert/strict";
 import { del } from "../part.ts";
 import { keyRange, prefixRange } from "../range.ts";
-import type { Store, WatchEvent } from "../store.ts";
+import type { PartResult, Store, WatchEvent } from "../store.ts";
 import { alone, type StoreCases } from "./harness.ts";
 import {
   checkBatch,
@@ -46,7 +46,7 @@ export const watchCases: StoreCases = {
     const expected: string[] = [];
     for (const group of [keys.slice(58), keys.slice(18, 58), keys.slice(0, 18)]) {
       const parts = group.map((key) => writes(putValue(key, "1")));
-      const revision = revisionOf(await store.commit(parts));
+      const [{ revision }] = (await store.commit(parts)) as [PartResult];
       expected.unshift(...group.map((key) => `${revision} put ${key}=1`));
     }
     assert.deepEqual((await seen).flatMap(lines), expected);
