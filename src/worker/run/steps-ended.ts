@@ -16,12 +16,13 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { ParentSnapshot } from "../../broker/moves/parent-update.ts";
-import { keyUnchanged } from "../../store/part.ts";
+import { keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { clampPercent, progressWrite, STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
+import { clampPercent, STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 1_000;
 const REMEMBERED_MAX = 1_000;
@@ -100,11 +101,12 @@ export class StepsEnded {
       at: this.#runtime.clock.now(),
     };
     const guards = [keyUnchanged(stateKey, revision), keyUnchanged(key, entry.modRevision)];
-    const write = progressWrite(id, progress);
-    const [result] = await this.#store.commit([{ guards, writes: [write], witness: key }]);
+    const value = encodeRecord(progress);
+    const part = { guards, writes: [put(key, value)], witness: key };
+    const [result] = await this.#store.commit([part]);
     // The task has woken up, or another worker has changed its progress. The next period will tell.
     if (!result?.applied) return this.#add(id, counted);
-    const written = { key, value: write.value, modRevision: result.revision };
+    const written = { key, value, modRevision: result.revision };
     remember(this.#lastWritten, id, { sleep: revision, entry: written }, REMEMBERED_MAX);
   }
 
