@@ -33,6 +33,11 @@ export function forbidsRestart(opts: WorkerOptions, { scheduler }: JobInput): bo
   return (opts.maxStalledCount ?? 1) < 1 && scheduler === undefined;
 }
 
+/** Whether the attempt before the running one was lost with its Worker. */
+export function hasJustStalled({ attempts }: TaskView): boolean {
+  return attempts.findLast(({ outcome }) => outcome !== "running")?.outcome === "worker-lost";
+}
+
 /** Whether an attempt was lost after its recorded begin, and no Worker has ended one since. */
 export function wasCutOff({ attempts }: TaskView): boolean {
   const lastEnd = attempts.findLastIndex(({ outcome }) => !UNENDED.includes(outcome));

@@ -6,6 +6,7 @@ import {
   Worker,
   type WorkerOptions,
 } from "../../../src/bullmq/index.ts";
+import { defineTask } from "../../../src/index.ts";
 import type { Part } from "../../../src/store/part.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
@@ -213,3 +214,17 @@ test.each(["0", -1, null])(
     expect(() => work(hang, Object({ maxStalledCount: given }))).toThrow("maxStalledCount must be");
   },
 );
+
+test("bullmq: a Worker that starts after the rescue of a job emits stalled for it", async () => {
+  const { world, queue, work, dieIn } = await openCluster();
+  const job = await dieIn(() => queue.add("send", {}), {});
+  const rescuer = await world.app([defineTask({ name: "other", run: () => {} })]);
+  await world.drive(rescuer.createWorker().start());
+  await world.clock.advance(60_000);
+  expect(await world.drive(job.getState())).toBe("waiting");
+  await world.drive(queue.pause());
+  const { worker } = await work(async () => "sent", {});
+  const events = Promise.all([next(worker, "stalled"), next(worker, "completed")]);
+  await world.drive(queue.resume());
+  expect((await world.drive(events))[0]).toEqual([[job.id, "active"]]);
+});
