@@ -4,7 +4,7 @@
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
-import { durationMs } from "../base/time/duration.ts";
+import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import type { BrowserOutput } from "../client/chat-stream.ts";
 import type { Duration } from "../index.ts";
@@ -37,7 +37,7 @@ export function browserTool<Tool extends ai.Tool>(
       `browserTool takes a tool that has an inputSchema and no execute; got ${shown(tool)}.`,
     );
   }
-  if (options.timeout !== undefined) durationMs("timeout", options.timeout, 1, 3_650 * 86_400_000);
+  if (options.timeout !== undefined) durationMs("timeout", options.timeout, 1, TEN_YEARS_MS);
   const execute = () => {
     throw new StepMisusedError("A browserTool works only in runAgent.");
   };

@@ -5,7 +5,7 @@
  */
 
 import { InvalidOptionsError } from "../base/errors.ts";
-import { durationMs } from "../base/time/duration.ts";
+import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { requireInteger, requireKnownKeys, requireText, shown } from "../base/values/options.ts";
 import { withoutHiddenMarks } from "../client/chat-parts.ts";
 import type { Duration, StoredRetryOptions } from "../index.ts";
@@ -111,7 +111,7 @@ export function checkOptions(options: RunAgentOptions): void {
   if (as !== undefined) requireText("as", as, 100);
   if (stream !== undefined && stream !== false) defineStream(stream);
   if (approvalTimeout !== undefined) {
-    durationMs("approvalTimeout", approvalTimeout, 1, 3_650 * 86_400_000);
+    durationMs("approvalTimeout", approvalTimeout, 1, TEN_YEARS_MS);
   }
   if (estimate !== undefined) requireInteger("estimate", estimate, 0, 1e9);
   if (typeof pausesLimit !== "boolean") requireText("pausesLimit", pausesLimit, 200);

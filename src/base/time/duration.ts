@@ -129,5 +129,5 @@ export function rangeInOneUnit(minMs: number, maxMs: number): [number, number, s
   return [Math.floor(minMs / unitMs), Math.ceil(maxMs / unitMs), unit];
 }
 
-/** Longest time for which anything is kept, delayed or awaited. */
-export const TEN_YEARS_MS: number = 3_650 * 86_400_000;
+/** Longest time for which anything is kept, delayed or awaited. It includes three leap days. */
+export const TEN_YEARS_MS: number = 3_653 * 86_400_000;

@@ -169,6 +169,7 @@ test("bullmq: the refusal of too long a delay names the delay", async () => {
   const { queue } = await open();
   const year = 365 * 86_400_000;
   const refusal = (opts: object) => expect(queue.add("a", 1, opts)).rejects;
+  await queue.add("ten years with leap days", {}, { delay: 10 * 365.25 * 86_400_000 });
   await refusal({ delay: 11 * year }).toThrow(/^delay must be .* 10 years/);
   await refusal({ delay: 1, timestamp: Date.now() + 11 * year }).toThrow(/^timestamp plus delay/);
   const deduplication = { id: "d", ttl: 1_000, extend: true, replace: true };

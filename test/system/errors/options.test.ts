@@ -247,12 +247,12 @@ describe("durations", () => {
     await expectInvalid(app, () => app.createWorker({ drain: unchecked(value) }), word);
   });
 
-  test.each([...malformed.filter((each) => typeof each !== "object"), -1, "3651d"])(
+  test.each([...malformed.filter((each) => typeof each !== "object"), -1, "3654d"])(
     "a retention of %o is refused",
     async (value) => {
       await using app = await setup();
       const ms = unchecked(value);
-      const word = " must be a duration from 0ms to 3650d";
+      const word = " must be a duration from 0ms to 3653d";
       for (const retention of [ms, { succeeded: ms }, { failed: ms }]) {
         await expectInvalid(app, () => echo.delay(1, { retention }), "retention", word);
         await expectInvalid(app, () => defineApp({ retention }), "retention", word);
@@ -278,7 +278,7 @@ describe("durations", () => {
     app.createWorker({ leaseTtl: "2s", drain: 0 });
     app.createWorker({ leaseTtl: "1h", drain: "1d" });
     await echo.delay(1, { retention: "1m", retry: { delay: 0, max: 0 } });
-    await echo.delay(1, { retention: "3650d", retry: { delay: "1d", max: "30d" } });
+    await echo.delay(1, { retention: "3653d", retry: { delay: "1d", max: "30d" } });
   });
 });
 
