@@ -11,7 +11,9 @@ const KEPT = ["primary", "10", "10"];
 
 /** A process that has seen revision 10. Its reads are answered at these revisions, in turn. */
 function setup(answers: Revision[], proof = KEPT) {
-  const rows = vi.fn(async () => [[String(answers.shift()), "f", "f", null, null, "f"]]);
+  const rows = vi.fn(async ({ rowCount }: { rowCount: number }) =>
+    Array(rowCount).fill([String(answers.shift()), "f", "f", null, null, "f"]),
+  );
   const row = async ({ text }: { text: string }) =>
     text.includes("readable(null)") ? proof : [null];
   const statements = { rows, row, renewConnections() {} };
@@ -33,6 +35,13 @@ test("a fresh read, and a read of the past, take one statement each", async () =
   const { read, rows } = setup([10, 3]);
   expect([await read(), await read(3)]).toMatchObject([{ revision: 10 }, { revision: 3 }]);
   expect(rows).toHaveBeenCalledTimes(2);
+});
+
+test("reads of one turn share a statement only with those of their revision", async () => {
+  const { read, rows } = setup([3, 10, 4]);
+  const pages = await Promise.all([read(3), read(), read(4), read(3), read()]);
+  expect(pages.map(({ revision }) => revision)).toEqual([3, 10, 4, 3, 10]);
+  expect(rows).toHaveBeenCalledTimes(3);
 });
 
 test("a read fails if its answers stay old", async () => {

@@ -43,9 +43,9 @@ interface QueuedRead extends WaitingCaller {
  * 2. `#fillPage` continues an answer that has ended early.
  * 3. `#readFresh` reads again if the range has *deposits*, committed writes of users' transactions
  *    that are still in the inbox, or if the answer is older than what this process has seen.
- * 4. `#sendBatch` sends the reads of one turn of the event loop as one statement, because a
- *    statement costs more than reading a key. The server builds its whole answer in memory, so the
- *    pages share {@link PAGE_BYTES}. Those that do not fit are sent again, in two halves.
+ * 4. `#sendBatch` sends the reads of one turn of the event loop as one statement for each revision,
+ *    because a statement costs more than reading a key. The server builds its whole answer in
+ *    memory, so the pages share {@link PAGE_BYTES}. Those that do not fit are sent again, in halves.
  */
 export class PageSource {
   readonly #database: Database;
@@ -129,18 +129,19 @@ export class PageSource {
     }
   }
 
-  /** Resolves to the read's row of the answer. A read that may take long is sent alone. */
+  /** Resolves to the read's row of the answer. A count may take long, and is sent alone. */
   #enqueueRead(query: PageQuery): Promise<Row> {
     const context = hasPasswordFunction(this.#database.location) ? new CallerContext() : undefined;
     const read = { query, answer: Promise.withResolvers<Row>(), context };
-    if (query.count || query.revision !== undefined) void this.#sendBatch([read]);
+    if (query.count) void this.#sendBatch([read]);
     else if (this.#queue.push(read) === 1) this.#clock.nextTurn(this.#flush);
     else if (this.#queue.length === BATCH_PAGES_MAX) this.#flush();
     return read.answer.promise;
   }
 
   readonly #flush = (): void => {
-    if (this.#queue.length > 0) void this.#sendBatch(this.#queue.splice(0));
+    const batches = Map.groupBy(this.#queue.splice(0), ({ query }) => query.revision);
+    for (const batch of batches.values()) void this.#sendBatch(batch);
   };
 
   async #sendBatch(batch: readonly QueuedRead[]): Promise<void> {
