@@ -58,9 +58,10 @@ export class WorkerDrain {
   }
 
   async #findsNoJob(queue: StoredQueue): Promise<boolean> {
-    if (await queue.lists.hasWaiting()) return false;
+    const at = await queue.lists.revisionWithoutWaiting();
+    if (at === undefined) return false;
     // The store knows of jobs that the Worker has taken, but not started yet.
-    const { items } = await queue.app.workers.list();
+    const { items } = await queue.app.workers.list({ at });
     const { id, jobs } = this.#load();
     return (items.find((worker) => worker.id === id)?.running ?? 0) <= jobs;
   }
@@ -100,7 +101,7 @@ export class QueueDrain {
     const isDrained = await this.#emitter.use(async ({ app, key, lists }) => {
       // The present queue may be empty before the events of its last jobs have been emitted.
       const { waiting, running } = await app.queues.get(key, { at });
-      return waiting + running === 0 && (await lists.ids("delayed", { to: 1 })).length === 0;
+      return waiting + running === 0 && !(await lists.hadDelayed(at));
     });
     if (isDrained) this.#emitter.emit("drained", String(at));
   }

@@ -1,11 +1,12 @@
 /** Counts and lists the jobs of a queue. Keys say which they are, so only those are read. */
-import type { App, TaskView } from "../index.ts";
+import type { App, Revision, TaskView } from "../index.ts";
 import { invalid } from "./refusals.ts";
 import { GETS_LIMIT, isRemoved, STATES_OF_TYPE, stateOf } from "./stored-job.ts";
 import type { FinishedStatus, JobType } from "./types.ts";
 
 type Sets = ReturnType<App["tasks"]["sets"]>;
-type SetName = Parameters<Sets["count"]>[0];
+type Moment = ReturnType<Sets["at"]>;
+type SetName = Parameters<Sets["ids"]>[0];
 type Slice = Parameters<Sets["ids"]>[1];
 
 /** A job without a priority has etask's highest. The other types have no jobs. */
@@ -25,7 +26,12 @@ const GETS_LIMIT_MS = 10_000;
 const BATCH_SIZE_MAX = 64;
 const BATCH_CHARACTERS = 2_000_000;
 
-/** The jobs of one queue by type: the oldest first, or the one that runs next. */
+/**
+ * The jobs of one queue by type: the oldest first, or the one that runs next.
+ *
+ * `counts` and `list` each show one moment, with the next jobs of schedulers. `ids`, `batches` and
+ * `read` serve changes of many jobs, so they have only stored jobs, as those are now.
+ */
 export class JobLists {
   readonly #app: App;
   readonly #key: string;
@@ -45,14 +51,52 @@ export class JobLists {
     return this.#sets.pauseMs;
   }
 
-  async count(type: JobType): Promise<number> {
-    const set = setOf(type);
-    return set ? this.#sets.count(set) : 0;
+  /** The number of jobs of each type. */
+  async counts(types: readonly JobType[]): Promise<number[]> {
+    const sets = types.map(setOf);
+    return this.#sets.atOneMoment((moment) =>
+      Promise.all(sets.map((set) => (set ? moment.count(set) : 0))),
+    );
   }
 
-  /** Whether a job is waiting or prioritized. */
-  hasWaiting(): Promise<boolean> {
-    return this.#sets.hasPending();
+  /** That slice of each type. A task may be large, so only what `map` makes of it is kept. */
+  list<Item>(
+    types: readonly JobType[],
+    slice: Slice,
+    map: (task: TaskView) => Item,
+  ): Promise<Item[]> {
+    return this.#sets.atOneMoment(async (moment) => {
+      const items = new Map<string, Item>();
+      for (const type of types) {
+        const set = setOf(type);
+        const pages = set ? moment.ids(set, slice ?? {}) : [];
+        for await (const tasks of this.read(type, pages, moment)) {
+          for (const task of tasks) items.set(task.id, map(task));
+        }
+      }
+      return [...items.values()];
+    });
+  }
+
+  /** The task with this id, or the stand-in for it if it is the next job of a scheduler. */
+  storedOrNext(id: string): Promise<TaskView | undefined> {
+    return this.#sets.atOneMoment((moment) => moment.task(id));
+  }
+
+  /** The ids of the tasks that the schedulers add next, with their times. */
+  nextJobs(): Promise<{ id: string; ms: number }[]> {
+    return this.#sets.atOneMoment((moment) => moment.coming());
+  }
+
+  /** Whether a job was delayed at that revision. */
+  async hadDelayed(at: Revision): Promise<boolean> {
+    const first = await this.#sets.at(at).ids("scheduled", { to: 1 }).next();
+    return !first.done;
+  }
+
+  /** The present revision, unless a job is waiting or prioritized. */
+  revisionWithoutWaiting(): Promise<Revision | undefined> {
+    return this.#sets.revisionWithoutPending();
   }
 
   /** The tasks of the jobs that have ended up to this one, without the newest `kept` of them. */
@@ -81,17 +125,19 @@ export class JobLists {
     if (set) yield* this.read(type, this.#sets.ids(set, slice));
   }
 
-  /** Reads these tasks a few at a time, and yields those whose jobs still have the type. */
+  /** Reads these tasks a few at a time, now or at a moment. Yields those of jobs of the type. */
   async *read(
     type: JobType,
     pages: AsyncIterable<readonly string[]> | Iterable<readonly string[]>,
+    moment?: Moment,
   ): AsyncGenerator<TaskView[], void> {
+    const readTask = (id: string) => (moment ? moment.task(id) : this.#app.tasks.get(id));
     // The size is unknown at first, and the caller may want only the first job.
     let size = 1;
     for await (const ids of pages) {
       for (let start = 0; start < ids.length;) {
         const some = ids.slice(start, start + size);
-        const found = await Promise.all(some.map((id) => this.#app.tasks.get(id)));
+        const found = await Promise.all(some.map(readTask));
         const tasks = found.filter((task) => task !== undefined);
         start += some.length;
         size = Math.min(size * 4, BATCH_SIZE_MAX, batchSizeLike(tasks));

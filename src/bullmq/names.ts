@@ -52,6 +52,11 @@ export function scheduledTimeOf(jobId: string): number {
   return Number(jobId.slice(jobId.lastIndexOf(":") + 1));
 }
 
+/** The name of the schedule that adds this task, if one does. */
+export function scheduleOfTask(taskId: string): string | undefined {
+  return taskId.includes("@") ? taskId.slice(0, taskId.indexOf("@")) : undefined;
+}
+
 /** The id of a job's task. */
 export function taskIdOf(key: string, jobId: string): string {
   const [, scheduler, time] = /^repeat:(.*):([1-9]\d{0,13})$/s.exec(jobId) ?? [];

@@ -56,19 +56,22 @@ interface Standing {
   readonly origin: number;
   /** The times of the jobs that are due. They count towards `limit`. */
   readonly due: readonly number[];
+  /** The time of its last job, which is ahead if that was promoted. */
+  readonly last: number;
 }
 
 /** The times of a schedule, unless no job is left, and the time of the next job. */
 export async function timesOf(
   app: App,
   repeat: StoredRepeat,
-  { now, origin, due }: Standing,
+  { now, origin, due, last: promoted }: Standing,
 ): Promise<{ times?: ScheduleSettings; next: number }> {
   const { every, limit, endDate = Infinity } = repeat;
   const times = every ? { every, start: new Date(origin) } : patternTimes(repeat);
   const left = (limit ?? Infinity) - due.length;
   const count = every || !limit ? 1 : Math.max(1, left);
-  const coming = (await app.schedules.preview(times, count)).map(Number);
+  const unused = promoted > now ? { ...times, start: new Date(promoted + (every ?? 1)) } : times;
+  const coming = (await app.schedules.preview(unused, count)).map(Number);
   const [first = Infinity] = coming;
   const last = every ? first + (left - 1) * every : limit ? coming.at(-1) : Infinity;
   const end = Math.min(endDate, last ?? now);
@@ -78,7 +81,8 @@ export async function timesOf(
   }
   if (due.length === 0) return { next: now };
   // Only the due jobs are left. A schedule must have had an instant, so it starts in the past.
-  return { times: { ...times, start: new Date(every ? next : 0), end: new Date(now) }, next };
+  const start = new Date(every ? Math.min(next, now) : 0);
+  return { times: { ...times, start, end: new Date(now) }, next };
 }
 
 /** The zone of a pattern without `tz`. */

@@ -4,7 +4,8 @@
  * An upsert is a compare-and-swap, so of several instances that upsert one change, only the first
  * sees a change. A job that is due at once is a buffered run of the schedule: it is stored with the
  * change, and waits for the previous job. As in BullMQ, new times remove the job that has not
- * started. With the same times it is edited, since a Worker may take it at any moment.
+ * started. With the same times it is edited, since a Worker may take it at any moment. So is a job
+ * that was promoted, because its time does not come again.
  */
 import { isDeepStrictEqual } from "node:util";
 import { systemClock } from "../base/time/clock.ts";
@@ -114,7 +115,8 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   const repeat = repeatLeft(input, upsert.count + Number(isKept), goesOn ? before : undefined);
   const due = goesOn ? dueRuns(before, waiting, now, repeat.limit) : first;
   const origin = goesOn && before.start ? Number(before.start) : start;
-  const { times, next } = await timesOf(queue.app, repeat, { now, origin, due });
+  const last = goesOn ? Number(before.lastRun ?? 0) : 0;
+  const { times, next } = await timesOf(queue.app, repeat, { now, origin, due, last });
   const buffered = due.filter((tick) => !(goesOn && waiting.has(tick)));
   const isStored =
     // compat(data): a schedule of 0.10 lacks the marks, and gets them now.
@@ -126,12 +128,21 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
 
   const settings = settingsOf(input.opts, queue.priorities);
   const options = { task: queue.key, input, overlap: "bufferOne" as const, ...settings, ...times };
+  const after = times && (await schedules.swap(name, before, options, buffered));
   if (!times) await schedules.remove(name);
-  else if (!(await schedules.swap(name, before, options, buffered))) return undefined;
-  if (!goesOn) await queue.removeAll([...waiting.values()]);
-  else if (!isSame) await changeAll([...waiting.values()], (task) => giveTemplate(upsert, task));
+  else if (!after) return undefined;
+  const { kept = [], replaced = [] } = Object.groupBy(waiting.values(), (task) =>
+    goesOn || isPromoted(task) ? "kept" : "replaced",
+  );
+  await queue.removeAll(replaced);
+  if (!isSame) await changeAll(kept, (task) => giveTemplate(upsert, task));
   if (buffered.length > 0) await schedules.startBuffered(name);
-  return next;
+  // Only the schedule knows which of its times a promotion has used up.
+  return due[0] ?? after?.nextRun?.getTime() ?? next;
+}
+
+function isPromoted({ schedule, createdAt }: TaskView): boolean {
+  return schedule !== undefined && createdAt < schedule.tick;
 }
 
 /** Edits a job that has not started. Its retries, retention and `warnAfter` cannot be edited. */

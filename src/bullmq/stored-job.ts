@@ -104,6 +104,11 @@ export function stateOf({ state, input, waitsFor }: TaskView): JobState {
   return state === "succeeded" ? "completed" : "failed";
 }
 
+/** Whether it only stands in for the next job of a scheduler, which is stored once it is due. */
+export function isNextJob(task: TaskView): boolean {
+  return task.revision === 0;
+}
+
 /** `removeOnComplete` or `removeOnFail` in its long form. */
 export function keepOf(option: JobsOptions["removeOnFail"]): KeepJobs {
   if (typeof option === "number") return option < 0 ? {} : { count: option };

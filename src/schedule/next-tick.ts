@@ -39,6 +39,24 @@ export function nextUnhandledTick(
   }
 }
 
+/**
+ * The record after the run of `tick` was created out of turn. `lastTick` stays, or else a new
+ * timing would be silent until that tick. Instead the tick enters `early`.
+ */
+export function withoutTick(record: ScheduleRecord, tick: number, now: number): ScheduleRecord {
+  const { nextTick: _done, buffered, early = [], ...rest } = record;
+  if (buffered.includes(tick)) {
+    return { ...record, buffered: buffered.filter((each) => each !== tick) };
+  }
+  const next = nextUnhandledTick(record, Math.max(tick, now));
+  return {
+    ...rest,
+    buffered,
+    early: [...early, [tick, tick] as const].slice(-EARLY_MAX),
+    ...(next !== undefined && { nextTick: next }),
+  };
+}
+
 /** Computes the next tick again, from `now` or from the last handled one, if that is later. */
 export function withNextTick<Schedule extends Change>(record: Schedule, now: number): Schedule {
   const { nextTick: _old, early = [], ...rest } = setBack(record, now) ?? record;

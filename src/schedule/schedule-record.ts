@@ -184,7 +184,7 @@ const SCHEDULE_RECORD = {
   nextTick: "number?",
   /** When `nextTick` was last computed from the clock, which reveals a clock that was ahead. */
   reckonedAt: "number?",
-  /** Ranges of ticks, as first and last, that were handled early by a clock that was ahead. */
+  /** Ranges of ticks, as first and last, that a promotion or a wrong clock has handled early. */
   early: "tickRanges?",
   /** Number of ticks that created a task, and of those that did not. */
   fired: "number",

@@ -8,41 +8,48 @@
  * | scheduled | the same among those of all queues, and at most the queue's own |
  *
  * A store without the index of tasks needs scans for ended and scheduled tasks (`unindexed/`).
+ *
+ * Answers for users come from a `QueueMoment`. Changes of many tasks may take longer than the store
+ * keeps its history, so they read the present, with `ids`.
  */
-import { mapConcurrent } from "../../base/async/map-concurrent.ts";
 import { PastStore } from "../../store/past-store.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { readyRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
+import { atOneMoment, MomentStore } from "../read/one-moment.ts";
 import { hasWholeIndex } from "../records/meta.ts";
 import { endedSet } from "./ended-lanes.ts";
 import type { TimePosition } from "./listing.ts";
-import type { QueueScope, SetMember, TaskSet } from "./task-set.ts";
+import { QueueMoment } from "./queue-moment.ts";
+import {
+  type ComingTasks,
+  type EndedName,
+  idBatches,
+  idsOf,
+  membersOf,
+  type QueueScope,
+  type SetName,
+  type SetSlice,
+  type Sets,
+  withoutTimes,
+} from "./task-set.ts";
 import { pendingSet, runningSet, type ShortSnooze, scheduledSet } from "./unfinished-sets.ts";
 import { EndedSets } from "./unindexed/ended-sets.ts";
 import { scanScheduled } from "./unindexed/scheduled-set.ts";
 
-const IDS_AT_ONCE = 64;
 const ENDED_STATES = {
   succeeded: ["succeeded"],
   unsuccessful: ["failed", "cancelled", "expired"],
 } as const;
-
-/** Each task is in one set. `pending` has those of the highest priority. */
-export type SetName = "pending" | "pendingLower" | "scheduled" | "running" | EndedName;
-type EndedName = keyof typeof ENDED_STATES;
 
 /** Which tasks to count and list. */
 export interface QueueSetsOptions extends Pick<QueueScope, "queue" | "prefix"> {
   readonly pendingDuring: ShortSnooze;
 }
 
-/** Positions as `Array.slice` takes them, in a set or in its reverse. */
-export interface SetSlice {
-  readonly from?: number;
-  readonly to?: number;
-  readonly reverse?: boolean;
-  /** Tasks that have ended after this time may be left out. */
+/** A slice of a set. Tasks that have ended after `endedBy` may be left out. */
+export interface EndedSlice extends SetSlice {
   readonly endedBy?: number;
 }
 
@@ -50,12 +57,14 @@ export interface SetSlice {
 export class QueueSets {
   readonly #scope: QueueScope;
   readonly #snooze: ShortSnooze;
+  readonly #coming: ComingTasks;
   readonly #scans: EndedSets;
 
-  constructor(scope: QueueScope, pendingDuring: ShortSnooze) {
+  constructor(scope: QueueScope, pendingDuring: ShortSnooze, coming: ComingTasks) {
     this.#scope = scope;
     this.#snooze = pendingDuring;
-    this.#scans = new EndedSets(scope);
+    this.#coming = coming;
+    this.#scans = new EndedSets(scope.clock);
   }
 
   /** How long to pause between scans of ended tasks; 0 with the index, or in a small queue. */
@@ -63,23 +72,29 @@ export class QueueSets {
     return this.#scans.reuseMs;
   }
 
-  /** A count of ended tasks may be {@link pauseMs} old. */
-  async count(name: SetName): Promise<number> {
-    return (await this.#setOf(name)).count();
+  /** Calls `read` with the queue as it is now. It may be called twice. */
+  atOneMoment<Result>(read: (moment: QueueMoment) => Promise<Result>): Promise<Result> {
+    return atOneMoment(this.#scope.store, (store) => read(this.#momentOf(store)));
   }
 
-  /** Whether a task of any priority is pending, apart from those in a short snooze. */
-  async hasPending(): Promise<boolean> {
+  /** The queue as it was at a recent revision. */
+  at(revision: Revision): QueueMoment {
+    return this.#momentOf(new MomentStore(this.#scope.store, revision));
+  }
+
+  /** The present revision, unless a task is pending. Those in a short snooze do not count. */
+  async revisionWithoutPending(): Promise<Revision | undefined> {
     const { store, queue } = this.#scope;
-    return (await store.range(readyRange(queue), { limit: 1, keysOnly: true })).entries.length > 0;
+    const page = await store.range(readyRange(queue), { limit: 1, keysOnly: true });
+    return page.entries.length > 0 ? undefined : page.revision;
   }
 
-  /** Ids in small batches, the oldest or the next to run first. Each may have changed since. */
-  async *ids(name: SetName, slice: SetSlice = {}): AsyncGenerator<string[], void> {
-    const members = await membersOf(await this.#setOf(name, slice.endedBy), slice);
-    for (let start = 0; start < members.length; start += IDS_AT_ONCE) {
-      yield await idsOf(members.slice(start, start + IDS_AT_ONCE));
-    }
+  /**
+   * The ids of stored tasks in small batches, the oldest or the next to run first. Each may have
+   * changed since.
+   */
+  async *ids(name: SetName, slice: EndedSlice = {}): AsyncGenerator<string[], void> {
+    yield* idBatches(await this.#setsIn(this.#scope.store).of(name, slice.endedBy), slice);
   }
 
   /**
@@ -87,7 +102,7 @@ export class QueueSets {
    * in the set, its whole millisecond counts. `undefined` if the store lacks the index.
    */
   async surplus(name: EndedName, last: TimePosition, kept: number): Promise<string[] | undefined> {
-    if (!(await this.#hasIndex())) return undefined;
+    if (!(await this.#hasIndex(this.#scope.store))) return undefined;
     // At one revision, so that no task is taken in place of one that somebody else has removed.
     const lanes = new PastStore(this.#scope.store, () => currentRevision(this.#scope.store));
     const set = endedSet(this.#scope, ENDED_STATES[name], last.ms, lanes);
@@ -100,37 +115,30 @@ export class QueueSets {
     this.#scans.forget();
   }
 
-  async #setOf(name: SetName, endedBy?: number): Promise<TaskSet> {
-    const [scope, snooze] = [this.#scope, this.#snooze];
-    if (name === "running") return runningSet(scope);
-    if (name === "pending") return pendingSet(scope, "highest", snooze);
-    if (name === "pendingLower") return pendingSet(scope, "lower", snooze);
-    const hasIndex = await this.#hasIndex();
-    if (name === "scheduled") return (hasIndex ? scheduledSet : scanScheduled)(scope, snooze);
-    return hasIndex ? endedSet(scope, ENDED_STATES[name], endedBy) : this.#scans[name];
+  #momentOf(store: MomentStore): QueueMoment {
+    return new QueueMoment(store, this.#setsIn(store), this.#coming);
   }
 
-  async #hasIndex(): Promise<boolean> {
-    const hasIndex = hasWholeIndex(await this.#scope.store.get(META_KEY));
+  #setsIn(store: Store): Sets {
+    const [scope, snooze] = [{ ...this.#scope, store }, this.#snooze];
+    let isIndexed: Promise<boolean> | undefined;
+    const hasIndex = () => (isIndexed ??= this.#hasIndex(store));
+    const scheduled = async () =>
+      ((await hasIndex()) ? scheduledSet : scanScheduled)(scope, snooze);
+    const of = async (name: SetName, endedBy?: number) => {
+      if (name === "running") return runningSet(scope);
+      if (name === "pending") return pendingSet(scope, "highest", snooze);
+      if (name === "pendingLower") return pendingSet(scope, "lower", snooze);
+      if (name === "scheduled") return withoutTimes(await scheduled());
+      if (await hasIndex()) return endedSet(scope, ENDED_STATES[name], endedBy);
+      return this.#scans[name](scope);
+    };
+    return { of, scheduled };
+  }
+
+  async #hasIndex(store: Store): Promise<boolean> {
+    const hasIndex = hasWholeIndex(await store.get(META_KEY));
     if (hasIndex) this.#scans.reuseMs = 0;
     return hasIndex;
   }
-}
-
-async function idsOf(members: readonly SetMember[]): Promise<string[]> {
-  const ids = await mapConcurrent(members, async (each) =>
-    typeof each === "string" ? each : each(),
-  );
-  return ids.filter((id) => id !== undefined);
-}
-
-/** Reads from the end from which the positions count. */
-async function membersOf(
-  set: TaskSet,
-  { from = 0, to = Infinity, reverse = false }: SetSlice,
-): Promise<SetMember[]> {
-  if (to === 0) return [];
-  if (from >= 0) return (await set.first(to < 0 ? Infinity : to, reverse)).slice(from, to);
-  const isFromEnd = to < 0 || to === Infinity;
-  return (await set.first(isFromEnd ? -from : Infinity, !reverse)).reverse().slice(from, to);
 }

@@ -22,8 +22,15 @@ import { readOr } from "../read/task-reader.ts";
 import { currentState } from "../records/current.ts";
 import { decodeDue, decodeReady, decodeState } from "../records/decode.ts";
 import { firstKeys, lastKeys, prefixesIn, type TimedRange, withEntries } from "./key-scans.ts";
-import { byTime } from "./listing.ts";
-import { byText, firstSorted, isInScope, type QueueScope, type TaskSet } from "./task-set.ts";
+import { byTime, type TimePosition } from "./listing.ts";
+import {
+  byText,
+  type DueSet,
+  firstSorted,
+  isInScope,
+  type QueueScope,
+  type TaskSet,
+} from "./task-set.ts";
 
 /** Most due keys, of all queues, among which a {@link ShortSnooze} is looked for. */
 const DUE_SOON_MAX = 1_000;
@@ -140,7 +147,7 @@ export async function snoozedTasks(
  * The scheduled tasks by their due times. Only `due/` has that order, but it mixes all queues. So
  * if few of its keys are the queue's, the tasks themselves are read and sorted.
  */
-export function scheduledSet(scope: QueueScope, snooze: ShortSnooze): TaskSet {
+export function scheduledSet(scope: QueueScope, snooze: ShortSnooze): DueSet {
   const { store, queue } = scope;
   const lane = prefixRange(byLane(laneOf("scheduled", queue, queue)));
   const sortedByTasks = async (reverse: boolean) => {
@@ -150,7 +157,7 @@ export function scheduledSet(scope: QueueScope, snooze: ShortSnooze): TaskSet {
     const due = tasks.flatMap((task) =>
       task ? { id: task.id, ms: currentState(task.spec, task.state).dueAt ?? 0 } : [],
     );
-    return firstSorted(due, byTime, Infinity, reverse).map(({ id }) => id);
+    return firstSorted(due, byTime, Infinity, reverse);
   };
   return {
     async count() {
@@ -159,18 +166,25 @@ export function scheduledSet(scope: QueueScope, snooze: ShortSnooze): TaskSet {
     },
     async first(count, reverse) {
       const pending = new Set((await snoozedTasks(scope, snooze)).map(({ id }) => id));
-      const isWanted = (id: string | undefined): id is string =>
-        isInScope(scope, id) && !pending.has(id);
+      const isWanted = ({ id }: TimePosition) => isInScope(scope, id) && !pending.has(id);
       const own = await countIn(store, lane);
       for (let size = Math.min(count, own); size < KEYS_PER_TASK * own; size *= 4) {
         const keys = await (reverse ? lastKeys : firstKeys)(scope, ALL_DUE, size);
-        const ids = keys.map(({ key }) => idOfDueKey(key)).filter(isWanted);
-        const isEnough = ids.length >= Math.min(count, own) || keys.length < size;
-        if (isEnough) return reverse ? ids.reverse() : ids;
+        const due = dueTasksOf(keys).filter(isWanted);
+        const isEnough = due.length >= Math.min(count, own) || keys.length < size;
+        if (isEnough) return reverse ? due.reverse() : due;
       }
       return (await sortedByTasks(reverse)).filter(isWanted);
     },
   };
+}
+
+/** The tasks of entries under `due/`. */
+export function dueTasksOf(entries: readonly Entry[]): TimePosition[] {
+  return entries.flatMap(({ key }) => {
+    const id = idOfDueKey(key);
+    return id === undefined ? [] : { id, ms: dueTime(key) ?? 0 };
+  });
 }
 
 /** The running tasks, by the time at which they were taken. */

@@ -41,7 +41,7 @@ interface InFlightTask {
 
 /**
  * Lists running tasks, optionally only of one worker or from one queue. `looks` is the most states
- * to read. Tasks begin and end meanwhile, so the result is not a snapshot.
+ * to read. Tasks begin and end meanwhile, so for a snapshot pass a store at one revision.
  */
 export async function listRunning(
   store: Store,

@@ -2,11 +2,14 @@ import { expect, test } from "vitest";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { checkAgreement, expectJobs } from "./lists/agreement.ts";
 import { HOUR, idsOf, LAYOUTS, openCounted } from "./lists/counted.ts";
+import { checkMoments, MOVES } from "./lists/moments.ts";
 import { next } from "./quick.ts";
 
 test.each(scenarioStores)("$name: lists, counts and states of jobs agree", async ({ open }) => {
   await using store = await open();
   await checkAgreement(store.url);
+  await using counted = await openCounted({ url: `${store.url}_2` });
+  await checkMoments(counted, MOVES["active to waiting"]);
 });
 
 test("bullmq, layout 3: polled counts of a large queue reuse a scan, until this process cleans", async () => {

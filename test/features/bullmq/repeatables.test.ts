@@ -197,10 +197,10 @@ test("bullmq: immediately runs once in a period, also after a removal", async ()
   expect([await waiting(), await coming(first)]).toEqual([[], [MULTIPLE]]);
 });
 
-test("bullmq: the next job of a repeatable job cannot be removed or promoted", async () => {
+test("bullmq: the next job of a repeatable job cannot be removed", async () => {
   const { queue, add, keys } = await openRepeatables();
   const job = await add(YEARLY);
-  for (const call of [() => job.remove(), () => job.promote(), () => queue.remove(`${job.id}`)]) {
+  for (const call of [() => job.remove(), () => queue.remove(`${job.id}`)]) {
     await expect(call()).rejects.toThrow(`removeJobScheduler("${job.repeatJobKey}")`);
   }
   expect(await keys()).toHaveLength(1);

@@ -131,7 +131,7 @@ test("bullmq: an upsert leaves a job that waits for its retry", async () => {
     "failed",
   );
   await upsert({ every: 2 * HOUR }, 2);
-  expect(await queue.getJobs()).toMatchObject([{ data: 1, attemptsMade: 1 }]);
+  expect(await queue.getJobs()).toMatchObject([{ data: 1, attemptsMade: 1 }, { data: 2 }]);
 });
 
 test("bullmq: the job of an upsert waits for the running one", async () => {
@@ -145,7 +145,9 @@ test("bullmq: the job of an upsert waits for the running one", async () => {
   await upsert(LEAP_DAY, 3);
   expect((await app.schedules.get(NAME))?.buffered).toEqual([]);
   await upsert({ ...LEAP_DAY, immediately: true }, 4);
-  expect(await queue.getJobs()).toMatchObject([{ data: 1 }]);
+  expect(await queue.getJobs("active")).toMatchObject([{ data: 1 }]);
+  expect(await queue.getJobs(["waiting", "delayed"])).toMatchObject([{ data: 4 }]);
+  expect(await queue.getDelayedCount()).toBe(1);
   pass();
   expect((await completed).map(([job]) => job.data)).toEqual([1, 4]);
 });

@@ -12,7 +12,7 @@ import { inRange, type KeyRange } from "../../../store/range.ts";
 import type { Revision } from "../../../store/store.ts";
 import { TASK_KEYS_MAX, taskKey } from "../../keys/keyspace.ts";
 import { readyRange } from "../../keys/ready-keys.ts";
-import { currentRevision } from "../../read/current-revision.ts";
+import { atOneMoment, type MomentStore } from "../../read/one-moment.ts";
 import { readTaskKeys, type TasksRead } from "../../read/read-tasks.ts";
 import { listInFlightIds } from "../../read/running-view.ts";
 import { readOr } from "../../read/task-reader.ts";
@@ -76,10 +76,12 @@ export async function runningOrPendingIds(
   range: KeyRange,
 ): Promise<{ readonly ids: readonly string[]; readonly revision: Revision } | undefined> {
   if (!states?.every((state) => state === "running" || state === "pending")) return undefined;
-  const revision = await currentRevision(store);
+  return atOneMoment(store, (moment) => idsInStates(moment, states, range));
+}
+
+async function idsInStates(store: MomentStore, states: readonly string[], range: KeyRange) {
+  const { revision } = store;
   const ids = new Set<string>();
-  // Read the queues first: a task that a worker takes between the two reads is then found by the
-  // second one, among the running tasks.
   if (states.includes("pending")) {
     const reader = new PageReader(store);
     if ((await reader.range(readyRange(), { limit: PENDING_MAX, keysOnly: true })).more)

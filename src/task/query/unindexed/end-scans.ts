@@ -65,7 +65,8 @@ export interface Corrections {
   readonly removed: ReadonlySet<string>;
 }
 
-interface KnownState extends ScannedEnd {
+/** A state that was read, which need not be read again while it has that revision. */
+export interface KnownState extends ScannedEnd {
   readonly outcome: "open" | "succeeded" | "unsuccessful" | "removed";
 }
 
@@ -82,10 +83,12 @@ interface Expiring extends StateKey {
 /** The scans of one queue. Each takes `ownKeys`, the result of {@link countOwnKeys}. */
 export class EndScans {
   readonly #scope: QueueScope;
-  readonly #known = new Map<string, KnownState>();
+  readonly #known: Map<string, KnownState>;
 
-  constructor(scope: QueueScope) {
+  /** `known` has the states that earlier scans have read, by id. */
+  constructor(scope: QueueScope, known: Map<string, KnownState>) {
     this.#scope = scope;
+    this.#known = known;
   }
 
   /** How many keys the queue's tasks have. The store counts them. */

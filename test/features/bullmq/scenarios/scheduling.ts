@@ -1,13 +1,69 @@
 /** Scenarios of schedulers, and of BullMQ 5's `repeat`. */
 import type { Job, RepeatOptions } from "../../../../src/bullmq/index.ts";
-import { DAY, pick, type Scenarios } from "./scene.ts";
+import { next } from "../quick.ts";
+import { DAY, pick, type Scenarios, type Scene } from "./scene.ts";
 
 const LEAP_DAY = { pattern: "0 9 29 2 *", tz: "Europe/Berlin" };
 const PERIOD = 30 * DAY;
 
 const runsOf = (jobs: readonly Job[]) => jobs.map((job) => pick(job, "name data repeatJobKey"));
 
+/** What becomes of the next job of the queue's only scheduler, from its listing to `obliterate`. */
+async function followNextJob(scene: Scene) {
+  const { queue } = scene;
+  const look = async () => ({
+    counts: pick(await queue.getJobCounts(), "waiting delayed"),
+    jobs: (await queue.getJobs(["waiting", "delayed"])).map((job) => pick(job, "id name data")),
+  });
+  const isRefused = (call: Promise<unknown>) =>
+    call.then(
+      () => false,
+      () => true,
+    );
+  const seen: unknown[] = [await look()];
+  const [job] = (await queue.getDelayed()) as [Job];
+  seen.push(await job.getState(), pick(await queue.getJob(`${job.id}`), "id data repeatJobKey"));
+  seen.push(await isRefused(job.remove()), await queue.clean(0, 0, "delayed"));
+  await queue.drain(true);
+  seen.push(await look());
+  for (const promote of [() => job.promote(), () => queue.promoteJobs()]) {
+    await promote();
+    await queue.promoteJobs();
+    seen.push(await look(), await job.getState(), await isRefused(job.promote()));
+    const runs = (await scene.runDue()).map(({ id }) => id);
+    seen.push(runs, await look());
+  }
+  await queue.obliterate();
+  return [...seen, await look()];
+}
+
 export const SCHEDULERS: Scenarios = {
+  async "the next job of a pattern is delayed, stays, and can be promoted"(scene) {
+    await scene.queue.upsertJobScheduler("a", LEAP_DAY, { name: "n", data: { n: 1 } });
+    return followNextJob(scene);
+  },
+
+  async "the next job of an every is delayed, stays, and can be promoted"(scene) {
+    const startDate = Date.UTC(new Date().getUTCFullYear() + 2, 0);
+    await scene.queue.upsertJobScheduler("a", { every: DAY, startDate }, { data: { n: 1 } });
+    return followNextJob(scene);
+  },
+
+  async "a queue with a next job is not drained"(scene) {
+    const { queue } = scene;
+    const events = await scene.listen();
+    const seen: string[] = [];
+    events.on("completed", () => seen.push("completed")).on("drained", () => seen.push("drained"));
+    const drained = next(events, "drained");
+    await queue.upsertJobScheduler("a", LEAP_DAY);
+    scene.work(async () => {});
+    await Promise.all([next(events, "completed"), queue.add("first", {})]);
+    await queue.removeJobScheduler("a");
+    await queue.add("second", {});
+    await drained;
+    return seen;
+  },
+
   async "an upsert by each of three instances runs a new or changed every once"(scene) {
     const instances = [scene.queue, scene.openQueue(), scene.openQueue()];
     const runs: unknown[] = [];
@@ -72,6 +128,11 @@ export const SCHEDULERS: Scenarios = {
 const REPEATABLE = "key name endDate tz pattern every next";
 
 export const REPEAT: Scenarios = {
+  async "the next job of a repeatable job is delayed, stays, and can be promoted"(scene) {
+    await scene.queue.add("a", { n: 1 }, { repeat: LEAP_DAY, jobId: "tenant" });
+    return followNextJob(scene);
+  },
+
   async "repeat has the same keys and next times, and no job runs at once"(scene) {
     const { queue } = scene;
     const endDate = Date.UTC(new Date().getUTCFullYear() + 9, 0);

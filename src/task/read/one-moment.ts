@@ -1,0 +1,46 @@
+/**
+ * Makes an answer that takes several reads show one moment. Without that, a task that changes its
+ * state between two reads would be missed by both, or found by both.
+ */
+import { PastStore } from "../../store/past-store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { HistoryLostError } from "../../store/store-errors.ts";
+import { currentRevision } from "./current-revision.ts";
+import { readTask, type StoredTask } from "./task-reader.ts";
+
+/**
+ * A store at a recent revision. A read of the past costs more with each later commit, and most
+ * records have not changed since. So single records are first read in the present.
+ */
+export class MomentStore extends PastStore {
+  readonly revision: Revision;
+
+  constructor(store: Store, revision: Revision) {
+    super(store, async () => revision);
+    this.revision = revision;
+  }
+
+  override async get(key: string): Promise<Entry | undefined> {
+    const entry = await this.below.get(key);
+    return entry && entry.modRevision <= this.revision ? entry : super.get(key);
+  }
+
+  async task(id: string): Promise<StoredTask | undefined> {
+    const task = await readTask(this.below, id);
+    return task && task.revision <= this.revision ? task : readTask(this, id);
+  }
+}
+
+/** Calls `read` with the store as it is now, and again if that revision is compacted meanwhile. */
+export async function atOneMoment<Result>(
+  store: Store,
+  read: (moment: MomentStore) => Promise<Result>,
+): Promise<Result> {
+  const attempt = async () => read(new MomentStore(store, await currentRevision(store)));
+  try {
+    return await attempt();
+  } catch (error) {
+    if (error instanceof HistoryLostError) return attempt();
+    throw error;
+  }
+}
