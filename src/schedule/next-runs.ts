@@ -26,7 +26,7 @@ import type { ScheduleRecord } from "./schedule-record.ts";
 const READS_AT_ONCE = 64;
 
 /** The result of {@link readNextRun}. */
-export interface NextRun {
+export interface NextRunTick {
   /** `undefined` if there is no next run. */
   readonly tick: number | undefined;
   /** Whether only a change of the schedule's record can change that. */
@@ -37,7 +37,7 @@ export interface NextRun {
 export async function readNextRun(
   store: Store,
   { name, record }: StoredSchedule,
-): Promise<NextRun> {
+): Promise<NextRunTick> {
   if (record.paused) return { tick: undefined, isSettled: true };
   const last = record.runs.findLast(({ triggered }) => !triggered);
   const task = last && last.end === undefined ? await readTask(store, last.id) : undefined;

@@ -45,7 +45,8 @@ interface QueuedRead extends WaitingCaller {
  *    that are still in the inbox, or if the answer is older than what this process has seen.
  * 4. `#sendBatch` sends the reads of one turn of the event loop as one statement for each revision,
  *    because a statement costs more than reading a key. The server builds its whole answer in
- *    memory, so the pages share {@link PAGE_BYTES}. Those that do not fit are sent again, in halves.
+ *    memory, so the pages share {@link PAGE_BYTES}. Those that do not fit are sent again, in two
+ *    halves.
  */
 export class PageSource {
   readonly #database: Database;

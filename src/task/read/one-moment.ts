@@ -2,6 +2,7 @@
  * Makes an answer that takes several reads show one moment. Without that, a task that changes its
  * state between two reads would be missed by both, or found by both.
  */
+import { PassingStore } from "../../store/passing-store.ts";
 import { PastStore } from "../../store/past-store.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
@@ -12,22 +13,24 @@ import { readTask, type StoredTask } from "./task-reader.ts";
  * A store at a recent revision. A read of the past costs more with each later commit, and most
  * records have not changed since. So single records are first read in the present.
  */
-export class MomentStore extends PastStore {
+export class MomentStore extends PassingStore {
   readonly revision: Revision;
+  readonly #present: Store;
 
   constructor(store: Store, revision: Revision) {
-    super(store, async () => revision);
+    super(new PastStore(store, async () => revision));
+    this.#present = store;
     this.revision = revision;
   }
 
   override async get(key: string): Promise<Entry | undefined> {
-    const entry = await this.below.get(key);
-    return entry && entry.modRevision <= this.revision ? entry : super.get(key);
+    const entry = await this.#present.get(key);
+    return entry && entry.modRevision <= this.revision ? entry : this.below.get(key);
   }
 
   async task(id: string): Promise<StoredTask | undefined> {
-    const task = await readTask(this.below, id);
-    return task && task.revision <= this.revision ? task : readTask(this, id);
+    const task = await readTask(this.#present, id);
+    return task && task.revision <= this.revision ? task : readTask(this.below, id);
   }
 }
 

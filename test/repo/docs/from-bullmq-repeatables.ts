@@ -46,13 +46,17 @@ export function startOn(library: string, adds: boolean): string {
     if (${adds}) for (const name of Object.keys(REPEATABLES)) await add(cron, name);
     const delayed = await cron.getDelayed();
 
-    async function onRedis({ key }) {
+    async function takeNextJob(key) {
       const at = delayed.findIndex(({ repeatJobKey }) => repeatJobKey === key);
-      const [{ name, data, opts }] = at < 0 ? await cron.getWaiting() : delayed.splice(at, 1);
+      return (at < 0 ? await cron.getWaiting() : delayed.splice(at, 1))[0];
+    }
+    async function onRedis({ key }) {
+      const { name, data, opts } = await takeNextJob(key);
       return { name, data, opts, left: opts.repeat.limit - opts.repeat.count + 1 };
     }
     async function onEtask({ key }) {
-      const { name, limit, template } = await cron.getJobScheduler(key);
+      const { name } = await takeNextJob(key);
+      const { limit, template } = await cron.getJobScheduler(key);
       const left = await cron.use(async ({ app }) => {
         const { items } = await app.schedules.list();
         const schedule = items.find(({ input }) => input.scheduler === key);
