@@ -15,6 +15,7 @@ import { StoreError, StoreUnavailableError } from "../../store/store-errors.ts";
 import { redactStoreUrl } from "../../store/store-url.ts";
 import { takesFrom } from "../../task/keys/names.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
+import { atOneMoment } from "../../task/read/one-moment.ts";
 import type { TakingParts } from "./abilities.ts";
 import { findOutstanding, type Outstanding, SOON_MS } from "./outstanding.ts";
 import type { WorkerReport } from "./report.ts";
@@ -83,8 +84,10 @@ export async function readLeft(
   queues: readonly string[],
   now: number,
 ): Promise<QueueView[]> {
-  const own = (await listQueues(store, now)).filter(({ queue }) => takesFrom(queues, queue));
-  const views = await withCounts(store, now, own);
+  const views = await atOneMoment(store, async (moment) => {
+    const own = (await listQueues(moment, now)).filter(({ queue }) => takesFrom(queues, queue));
+    return withCounts(moment, now, own);
+  });
   return views.filter((view) => view.waiting + view.scheduled + view.running + view.failed > 0);
 }
 
