@@ -1,5 +1,6 @@
 /** Refuses by name what cannot be honoured, and says how etask does it. */
 import { inspect } from "node:util";
+import { isFirstWarning } from "../base/events/first-warning.ts";
 import { InvalidOptionsError } from "../index.ts";
 
 const FLOWS = "Start the children from the processor, with job.ctx.run or job.ctx.map.";
@@ -115,12 +116,7 @@ export function requireAmount(field: string, given: unknown, max: number = Infin
   throw invalid(field, max === Infinity ? "a number from 0" : `a number from 0 to ${max}`, given);
 }
 
-const warned = new Set<string>();
-const WARNINGS_MAX = 1_000;
-
 /** Emits a warning of the process, once for each text. */
 export function warn(text: string): void {
-  if (warned.has(text) || warned.size >= WARNINGS_MAX) return;
-  warned.add(text);
-  process.emitWarning(text, { code: "ETASK_BULLMQ" });
+  if (isFirstWarning(`bullmq ${text}`)) process.emitWarning(text, { code: "ETASK_BULLMQ" });
 }

@@ -3,19 +3,16 @@
  * `unique` is not recomputed when an edit or a manual retry changes the input.
  */
 import { publish } from "../../base/events/events.ts";
+import { isFirstWarning } from "../../base/events/first-warning.ts";
 import { OPTION_TABLE, optionEffectIn, type TaskOptions } from "./enqueue-options.ts";
 import { EFFECT_REASONS } from "./option-table.ts";
 
 type Option = keyof TaskOptions;
 
-const WARNED = new Set<string>();
-
 /** Warns if `OPTION_TABLE` says so, once per process for each task name, option and reason. */
 export function warnOfOption(name: string, option: Option, call: "edit" | "retry"): void {
   const cell = optionEffectIn(OPTION_TABLE[option], call);
-  const key = `${name} ${option} ${cell}`;
-  if (!cell?.startsWith("warns") || WARNED.has(key)) return;
-  WARNED.add(key);
+  if (!cell?.startsWith("warns") || !isFirstWarning(`option ${name} ${option} ${cell}`)) return;
   const reason = EFFECT_REASONS[cell as keyof typeof EFFECT_REASONS];
   const warning =
     `${option} of ${name} does not apply to a new input: ${reason}; ` +

@@ -5,6 +5,7 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
+import { isFirstWarning } from "../../base/events/first-warning.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import type { ClaimOptions } from "./claim.ts";
 import { CANVAS_PARTS } from "./internal-members.ts";
@@ -32,13 +33,10 @@ export function requireUnclaimedParts(task: ClaimingTask): void {
   if (text !== undefined) throw new InvalidOptionsError(text);
 }
 
-const WARNED = new WeakSet<ClaimingTask>();
-
 /** Warns once of a claim that a stored canvas drops, because its producer did not know of it. */
 export function warnOfClaimedPart(part: ClaimingTask): void {
   const option = claimKindOf(part);
-  if (option === undefined || WARNED.has(part)) return;
-  WARNED.add(part);
+  if (option === undefined || !isFirstWarning("claimed-part", part)) return;
   const warning = `A stored canvas runs ${part.name} without its key. ${partText(part, option)}`;
   publish("etask:task:option-ignored", { name: part.name, option, warning });
 }

@@ -13,6 +13,7 @@
  */
 import { messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
+import { isFirstWarning } from "../../base/events/first-warning.ts";
 import { isBudget } from "../../broker/limits/budget-cache.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { withoutInheritedPermits } from "../../broker/moves/change-spec.ts";
@@ -42,7 +43,6 @@ export interface AddedLimitsDeps extends AttemptRunDeps {
 
 /** As many as an enqueue can give, with that of `unique.again`. More may not fit into a key. */
 const STORED_LIMITS_MAX = LIMITS_MAX + 1;
-const WARNED = new WeakSet<RegisteredTask>();
 
 /** Whether a task whose spec has come with its queue entry may gain limits. */
 export function mayLackLimits(run: AttemptRun, deps: AddedLimitsDeps): boolean {
@@ -111,8 +111,7 @@ function withLimits(spec: SpecRecord, added: readonly LimitRecord[]): SpecRecord
 }
 
 function warnOnce(task: RegisteredTask, spec: SpecRecord, missing: LimitOptions[], error: unknown) {
-  if (WARNED.has(task)) return;
-  WARNED.add(task);
+  if (!isFirstWarning("added-limits", task)) return;
   const { id, name } = spec;
   const names = missing.map(({ across = name }) => across).join(" and ");
   const warning =

@@ -251,6 +251,7 @@ test("tidy: etask/bullmq imports only the public entry, and a few modules of the
   expect(new Set(findings)).toEqual(
     new Set([
       "src/base/async/pending-calls.ts",
+      "src/base/events/first-warning.ts",
       "src/base/non-finite.ts",
       "src/base/process/process-wide.ts",
       "src/base/time/clock.ts",
