@@ -15,12 +15,13 @@ import { type Duration, durationMs, isOptions, TEN_YEARS_MS } from "../base/time
 import { requireInteger, requireKnownKeys } from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
 import type { IfRevision } from "../task/changes/if-revision.ts";
-import { limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
+import { type DeclaredLimit, limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
 import type { LimitNumber, LimitPause, LimitSettings } from "../task/records/limit-record.ts";
 import { settingsOfAwaited } from "./limits/awaited-limit.ts";
+import { storeUnlessOutdated } from "./limits/declare-limits.ts";
 import {
   changeLimit,
   type LimitChange,
@@ -115,6 +116,11 @@ export class Limits {
   /** @internal The settings of a limit alone, which take one read. */
   async settings(limit: string): Promise<LimitSettings | undefined> {
     return (await readLimit(this.#store, requireName(limit))).settings;
+  }
+
+  /** @internal Stores a limit that no app stores when it opens. A number that was set stays. */
+  async declare(limit: DeclaredLimit): Promise<void> {
+    await storeUnlessOutdated(this.#store, limit);
   }
 
   /**

@@ -2,6 +2,7 @@
 import { systemClock } from "../base/time/clock.ts";
 import type { DelayOptions, EditOptions, TaskHandle } from "../index.ts";
 import { checkJobOptions, requireRemoval, settingsOf, timingOf, waitMsOf } from "./job-options.ts";
+import type { LimitFlags } from "./limiter.ts";
 import { isRemoved, type JobInput, pack } from "./stored-job.ts";
 import { changeAll, type StoredQueue } from "./stored-queue.ts";
 import type { JobsOptions } from "./types.ts";
@@ -45,15 +46,15 @@ function optionsOf(queue: StoredQueue, { input: { opts } }: NewJob): Draft {
   return options;
 }
 
-function withLimit(job: NewJob): NewJob {
-  return { ...job, input: { ...job.input, limited: true } };
+function withLimits(job: NewJob, flags: LimitFlags): NewJob {
+  return { ...job, input: { ...job.input, ...flags } };
 }
 
 /** Adds a job. Returns its id, or that of the job with which it was combined. */
 export async function addJob(queue: StoredQueue, given: NewJob): Promise<string> {
   const options = optionsOf(queue, given);
-  const isLimited = given.tx ? queue.limiter.wasSet() : await queue.limiter.isSet();
-  const job = isLimited ? withLimit(given) : given;
+  const flags = given.tx ? queue.limiter.lastFlags() : await queue.limiter.flags();
+  const job = flags ? withLimits(given, flags) : given;
   const { input, tx } = job;
   if (tx) options.tx = tx;
   // In a transaction, the call joins only after the commit, which is too late to free the id.
@@ -70,7 +71,8 @@ export async function addJobs(queue: StoredQueue, given: readonly NewJob[]): Pro
     for (const job of given) ids.push(await addJob(queue, job));
     return ids;
   }
-  const jobs = (await queue.limiter.isSet()) ? given.map(withLimit) : given;
+  const flags = await queue.limiter.flags();
+  const jobs = flags ? given.map((job) => withLimits(job, flags)) : given;
   const items = jobs.map(({ input }, index) => Object.assign(options[index] as Draft, { input }));
   const handles = await queue.app.tasks.enqueueMany(queue.key, items);
   for (const [index, job] of jobs.entries()) {

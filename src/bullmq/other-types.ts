@@ -32,6 +32,16 @@ export interface ObliterateOpts {
   count?: number | undefined;
 }
 
+/** What `queue.getMeta` returns. Only `concurrency` and `paused` are ever set. */
+export interface QueueMeta {
+  concurrency?: number;
+  paused?: boolean;
+  max?: number;
+  duration?: number;
+  maxLenEvents?: number;
+  version?: string;
+}
+
 /** The options of `job.retry`. */
 export interface RetryOptions {
   resetAttemptsMade?: boolean | undefined;

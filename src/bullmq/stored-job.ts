@@ -35,6 +35,8 @@ export interface JobInput {
   readonly ignored?: JobsOptions;
   /** The task carries the queue's rate limit; see `limiter.ts`. */
   readonly limited?: true;
+  /** The task carries the limit of `global-concurrency.ts`. A worker adds that to any other. */
+  readonly capped?: true;
   /** What to add to the task's attempts to get those of the job. */
   readonly attemptsOffset?: number;
   /** -1 if one of the task's starts only served to get the limit. */

@@ -27,5 +27,8 @@ export function marksOf(task: object): Marks | undefined {
 /** A limit's key function has this property if it returns only that one key, or none. */
 export const SOLE_KEY: unique symbol = Symbol.for("etask.sole-key");
 
+/** True in a limit's key function if the layer stores that limit itself, once it is needed. */
+export const STORED_ON_DEMAND: unique symbol = Symbol.for("etask.stored-on-demand");
+
 /** True in a final error if a layer, which counts attempts itself, has none left. */
 export const LAST_ATTEMPT: unique symbol = Symbol.for("etask.last-attempt");

@@ -50,6 +50,7 @@ export function limitsOfTasks(tasks: readonly RegisteredTask[]): DeclaredLimit[]
   const limits = new Map<string, LimitOfTask>();
   for (const task of tasks) {
     for (const limit of declaredLimits(task.name, task.limit)) {
+      if (limit.isOnDemand) continue;
       const other = limits.get(limit.name);
       if (other) requireSame(other, { ...limit, task: task.name });
       limits.set(limit.name, { ...other, ...limit, task: task.name });

@@ -135,7 +135,8 @@ export async function viewQueue(
 function queueViewer(workers: readonly LiveWorker[], running: RunningList) {
   const byQueue = Map.groupBy(running.tasks, ({ queue }) => queue);
   return (queue: string, depth = NO_DEPTH, stored?: StoredSettings): QueueLoad => {
-    const { paused, typesAt: _notASetting, ...settings }: QueueRecord = stored?.record ?? {};
+    const record: QueueRecord = stored?.record ?? {};
+    const { paused, typesAt: _notASetting, limit: _shownAmongLimits, ...settings } = record;
     return {
       queue,
       ...depth,

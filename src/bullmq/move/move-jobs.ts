@@ -188,6 +188,7 @@ async function* problemsOf(move: QueueMove, rehearsal?: Rehearsal): AsyncIterabl
 async function copy({ from, to, contents, defaults }: QueueMove): Promise<MoveReport[string]> {
   const counts = { jobs: 0, schedulers: 0 };
   await ((await from.queue.isPaused()) ? to.queue.pause() : to.queue.resume());
+  await to.setGlobalConcurrency(await from.globalConcurrency());
   for (const read of contents.jobs.values()) {
     const job = await read();
     if (!job) continue;

@@ -3,6 +3,8 @@
  * or differ between its versions 5 and 6.
  */
 import { systemClock } from "../../base/time/clock.ts";
+import { asError } from "../errors.ts";
+import { requireGlobalConcurrency } from "../global-concurrency.ts";
 import type { Job } from "../job.ts";
 import { scheduledJobId, scheduledTimeOf } from "../names.ts";
 import type { Queue } from "../queue.ts";
@@ -52,15 +54,25 @@ export class RedisSide implements Side {
     const { concurrency, max } = await this.#redis.hgetall(this.#key("meta"));
     const active: string[] = await this.#redis.lrange(this.#key("active"), 0, -1);
     const parents = await this.#members("waiting-children");
-    const limit = (what: string, method: string) =>
-      `It has a global ${what}, which etask/bullmq lacks. Give the Workers a concurrency or a ` +
-      `limiter instead, and call queue.${method}().`;
+    const rateLimit =
+      "It has a global rate limit, which etask/bullmq lacks. Give the Workers a limiter instead, " +
+      "and call queue.removeGlobalRateLimit().";
     return [
-      ...(concurrency ? [limit("concurrency", "removeGlobalConcurrency")] : []),
-      ...(max ? [limit("rate limit", "removeGlobalRateLimit")] : []),
+      ...(concurrency ? obstaclesOfConcurrency(concurrency) : []),
+      ...(max ? [rateLimit] : []),
       ...active.map((id) => `The job ${id} is running, or has stalled. ${FINISH}`),
       ...parents.map((id) => `The job ${id} waits for its children in a flow. ${FINISH}`),
     ];
+  }
+
+  async globalConcurrency(): Promise<number | null> {
+    const stored = await this.#redis.hget(this.#key("meta"), "concurrency");
+    return stored ? Number(stored) : null;
+  }
+
+  async setGlobalConcurrency(concurrency: number | null): Promise<void> {
+    if (concurrency === null) await this.#redis.hdel(this.#key("meta"), "concurrency");
+    else await this.#redis.hset(this.#key("meta"), { concurrency });
   }
 
   async contents(): Promise<Contents> {
@@ -151,4 +163,13 @@ export class RedisSide implements Side {
 /** BullMQ 5 repeats a job whose `repeat` did not come through `add`, but under no key. */
 function isUnlisted({ id = "", attemptsStarted }: Job): boolean {
   return attemptsStarted === 0 && !/^repeat:[^:]/.test(id);
+}
+
+function obstaclesOfConcurrency(stored: string): string[] {
+  try {
+    requireGlobalConcurrency(stored);
+    return [];
+  } catch (error) {
+    return [asError(error).message];
+  }
 }

@@ -51,6 +51,9 @@ export interface Side {
   workerCount(): Promise<number>;
   /** What keeps the whole queue from leaving, each with its remedy. */
   obstacles(): Promise<string[]>;
+  globalConcurrency(): Promise<number | null>;
+  /** `null` removes it. */
+  setGlobalConcurrency(concurrency: number | null): Promise<void>;
   contents(): Promise<Contents>;
   /** Gives the copy of a job its own options and its count of attempts. */
   restore(job: MovedJob): Promise<void>;

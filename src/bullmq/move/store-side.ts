@@ -51,6 +51,15 @@ export class StoreSide implements Side {
     return active.map(({ id }) => `The job ${id} is running. Let a Worker finish it.`);
   }
 
+  globalConcurrency(): Promise<number | null> {
+    return this.#stored.concurrency.get();
+  }
+
+  async setGlobalConcurrency(count: number | null): Promise<void> {
+    const { concurrency } = this.#stored;
+    await (count === null ? concurrency.remove() : concurrency.set(count));
+  }
+
   async contents(): Promise<Contents> {
     const { app, key, prefix } = this.#stored;
     const filter = { prefix, name: key, state: ["pending", "scheduled"] as const };

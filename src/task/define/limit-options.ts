@@ -13,7 +13,7 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
-import { SOLE_KEY } from "../../base/values/marks.ts";
+import { SOLE_KEY, STORED_ON_DEMAND } from "../../base/values/marks.ts";
 import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
 import { requireTaskName } from "../keys/names.ts";
@@ -154,7 +154,10 @@ export function successorLimitName(task: string): string {
 
 /** A limit as a definition declares it: without its key and cost, but with whether it has them. */
 export type DeclaredLimit = Omit<LimitRecord, "key" | "cost"> &
-  Pick<LimitSettings, "keyed" | "soleKey" | "budget">;
+  Pick<LimitSettings, "keyed" | "soleKey" | "budget"> & {
+    /** An app does not store it when it opens. */
+    readonly isOnDemand?: true;
+  };
 
 /**
  * The limits that a definition declares.
@@ -179,7 +182,13 @@ export function declaredLimits(
     }
     if (key === undefined) return declared;
     const soleKey: string | undefined = Object(key)[SOLE_KEY];
-    return { ...declared, keyed: true, ...(soleKey && { soleKey }) };
+    const isOnDemand: true | undefined = Object(key)[STORED_ON_DEMAND];
+    return {
+      ...declared,
+      keyed: true,
+      ...(soleKey && { soleKey }),
+      ...(isOnDemand && { isOnDemand }),
+    };
   });
 }
 

@@ -1,5 +1,6 @@
 /** The stored settings of a queue. */
 
+import { isLimitRecords, type LimitRecord } from "./limit-record.ts";
 import {
   COMMON,
   type Decoder,
@@ -12,6 +13,7 @@ import type { RetentionRecord, RetryRecord, TimeoutRecord } from "./records.ts";
 
 interface QueueFieldTypes extends FieldTypes {
   readonly pause: PauseRecord;
+  readonly limit: LimitRecord;
   readonly retry: RetryRecord;
   readonly timeout: TimeoutRecord;
   readonly retention: RetentionRecord;
@@ -30,6 +32,8 @@ const QUEUE = {
   concurrency: "number?",
   /** Most ended tasks to keep, and most bytes of them, whatever their age. */
   keep: "keep?",
+  /** Set by a layer: a limit that workers add to each task that lacks it (`added-limits.ts`). */
+  limit: "limit?",
   /** Not a setting: a worker must know the paused types of this revision (`broker/types.ts`). */
   typesAt: "number?",
 } as const;
@@ -51,6 +55,7 @@ const isAnyObject = (value: unknown) => value !== null && typeof value === "obje
 const VALIDATORS: Validators<QueueFieldTypes> = {
   ...COMMON,
   pause: isAnyObject,
+  limit: (value) => isLimitRecords([value]),
   retry: isAnyObject,
   timeout: isAnyObject,
   retention: isAnyObject,

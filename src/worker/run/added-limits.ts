@@ -10,6 +10,9 @@
  * - A task that is under way gains no `unfinished` limit. It would have to give up its permits,
  *   which are taken together, or its timers would wait for the end of other workflows.
  * - If the limits cannot be computed, the task runs as it is stored.
+ *
+ * A layer can also put a limit into a queue's settings, which every task gains, whatever its age.
+ * A take requires the worker to know those settings, so none escapes it.
  */
 import { messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
@@ -29,6 +32,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { requireBudgets, withRequestRevision } from "./by-name.ts";
 import { inputForKeys } from "./call-handler.ts";
@@ -39,14 +43,16 @@ import type { AttemptRunDeps } from "./run-deps.ts";
 export interface AddedLimitsDeps extends AttemptRunDeps {
   /** When the worker was created. A new lease does not make its code any newer. */
   readonly createdAt: number;
+  readonly settings: QueueSettingsView;
 }
 
 /** As many as an enqueue can give, with that of `unique.again`. More may not fit into a key. */
 const STORED_LIMITS_MAX = LIMITS_MAX + 1;
 
-/** Whether a task whose spec has come with its queue entry may gain limits. */
+/** Whether a task may gain limits. A large spec has not come with its queue entry. */
 export function mayLackLimits(run: AttemptRun, deps: AddedLimitsDeps): boolean {
   const { spec } = run;
+  if (missingQueueLimit(run, deps, spec)) return true;
   if (!spec || !mayGainLimits(run, deps, spec)) return false;
   return missingLimits(run, spec).length > 0;
 }
@@ -57,6 +63,8 @@ export async function outcomeWithAddedLimits(
   deps: AddedLimitsDeps,
   spec: SpecRecord,
 ): Promise<Outcome | undefined> {
+  const ofQueue = missingQueueLimit(run, deps, spec);
+  if (ofQueue) return { kind: "released", spec: withLimits(spec, [ofQueue]) };
   if (!mayGainLimits(run, deps, spec)) return undefined;
   const task = run.task as RegisteredTask;
   const missing = missingLimits(run, spec);
@@ -73,6 +81,18 @@ export async function outcomeWithAddedLimits(
     return undefined;
   }
   return { kind: "released", spec: await withRequestRevision(run, deps, next) };
+}
+
+/** The limit of the task's queue, unless `spec` shows that the task has it. */
+function missingQueueLimit(
+  { attempt }: AttemptRun,
+  { settings }: AddedLimitsDeps,
+  spec: SpecRecord | undefined,
+): LimitRecord | undefined {
+  const { limit } = settings.of(attempt.position.queue).record;
+  if (!limit || attempt.accepted) return undefined;
+  const stored = spec?.inherited ?? spec?.limits ?? [];
+  return stored.some(({ name }) => name === limit.name) ? undefined : limit;
 }
 
 function mayGainLimits({ task, attempt }: AttemptRun, deps: AddedLimitsDeps, spec: SpecRecord) {

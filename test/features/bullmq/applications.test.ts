@@ -1,4 +1,5 @@
 // What applications on BullMQ 5 and 6 write beside the common calls.
+import { inspect } from "node:util";
 import { expect, test, vi } from "vitest";
 import whole, * as bull from "../../../src/bullmq/index.ts";
 import { captureWarnings } from "../../support/warnings.ts";
@@ -47,7 +48,7 @@ test("bullmq: a member that we lack is refused by name", async () => {
   await expect(Object(job).clearLogs()).rejects.toThrow("job.clearLogs");
   await expect(Object(bull.Job).create()).rejects.toThrow("Job.create");
   expect(() => Object(queue).toKey("wait")).toThrow("queue.toKey");
-  expect(() => Object(queue).setGlobalConcurrency(1)).toThrow("queue.setGlobalConcurrency");
+  expect(() => Object(queue).setGlobalRateLimit(1, 100)).toThrow("queue.setGlobalRateLimit");
   // An unhandled rejection would fail this file.
   expect(Object(queue).client).toBeInstanceOf(Promise);
   expect(() => Object(queue).keys).toThrow("queue.keys");
@@ -108,4 +109,26 @@ test.each([
   const grant = vi.spyOn(counted.store, "grant");
   await counted.work(async () => {}, { lockDuration }).waitUntilReady();
   expect(grant.mock.calls.map(([ms]) => ms)).toContain(ttlMs);
+});
+
+test("bullmq: job.queue is there, but not in a job's JSON or inspection", async () => {
+  const { queue, work } = await open();
+  const job = await queue.add("a", 1);
+  work(async (taken) => Object(taken).queue.name);
+  expect([await job.waitUntilFinished(), Object(job).queue]).toEqual(["mail", queue]);
+  expect([JSON.stringify(job), inspect(job)].join()).not.toMatch(/\bqueue\b/);
+});
+
+test.each([
+  [undefined, ""],
+  ["microservices", ":w:microservices"],
+  ["mail:7_ü😀", ":w:mail:7_ü😀"],
+  ["x--_41", ":w:x--_41"],
+  ["n".repeat(70), `:w:${"n".repeat(64)}`],
+])("bullmq: getWorkers has the rawname of a Worker with the name %s", async (name, suffix) => {
+  const { queueOf, work } = await open();
+  await work(async () => {}, { name, prefix: "immich_bull" }).waitUntilReady();
+  expect(await queueOf("mail", { prefix: "immich_bull" }).getWorkers()).toEqual([
+    { id: expect.any(String), name: "mail", rawname: `immich_bull:bWFpbA==${suffix}` },
+  ]);
 });

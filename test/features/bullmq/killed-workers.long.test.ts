@@ -170,6 +170,37 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     expect(outcomes).toMatchObject(OUTCOMES_OF_ONCE);
   });
 
+  test("a global concurrency outlasts the process that set it, whose permits are freed", async () => {
+    await using store = await open();
+    await using app = await createApp({ store: store.url, logger: false });
+    const queue = new library.Queue("mail", { app });
+    const jobs = await queue.addBulk(JOBS);
+    const text = `import { Queue, Worker } from "etask/bullmq";
+      await new Queue("mail").setGlobalConcurrency(1);
+      new Worker("mail", () => new Promise(() => console.log("running")), { concurrency: 5 });`;
+    await using victim = new Program(["--input-type=module", "-e", text], {
+      ETASK_STORE: store.url,
+    });
+    await victim.line(/running/);
+    victim.signal("SIGKILL");
+    await victim.ended;
+    await dropSessions(app);
+    let running = 0;
+    const processor = async () => {
+      running += 1;
+      const { used } = await app.limits.get("bull-mail.concurrency");
+      running -= 1;
+      return { used, others: running };
+    };
+    const heir = new library.Worker("mail", processor, { app, concurrency: 5 });
+    try {
+      const results = await Promise.all(jobs.map((job) => job.waitUntilFinished()));
+      expect(results).toEqual(jobs.map(() => ({ used: 1, others: 0 })));
+    } finally {
+      await Promise.all([heir.close(), queue.close()]);
+    }
+  });
+
   test.each([1, 200_000])("data of %d characters from updateData outlasts a kill", async (size) => {
     await using store = await open();
     await using app = await createApp({ store: store.url, logger: false });

@@ -8,8 +8,9 @@ import { LISTS } from "./scenarios/reading.ts";
 import { DATA, DISCARD, DRAINED, ERRORS, LIMITER, ORDER } from "./scenarios/running.ts";
 import { Scene } from "./scenarios/scene.ts";
 import { REPEAT, SCHEDULERS } from "./scenarios/scheduling.ts";
+import { WORKERS } from "./scenarios/sharing.ts";
 
-const COMMON = [ORDER, ERRORS, LIMITER, DRAINED, DATA, OPTIONS, LISTS, SCHEDULERS];
+const COMMON = [WORKERS, ORDER, ERRORS, LIMITER, DRAINED, DATA, OPTIONS, LISTS, SCHEDULERS];
 const GROUPS = { 5: [...COMMON, DEBOUNCE, DISCARD, REPEAT], 6: COMMON };
 
 describe.each(VERSIONS)("as on BullMQ %i", (version) => {

@@ -166,7 +166,7 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
         /bad, scheduler local: .*Set TZ/,
         /bad, scheduler nightly: .*lifo/,
         /bad, scheduler taken: Another scheduler/,
-        /bad: It has a global concurrency/,
+        /bad: .*a global concurrency of 3000, which is above 1000/,
         /bad: It has a global rate limit/,
         /bad: The job dead is running, or has stalled/,
         /bad: The job parent waits for its children/,
@@ -179,6 +179,28 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
     expect(calls).toHaveLength(2);
     await evaluate(program(`const queue = open("bad", bullmq5); await ${calls.join("; await ")};`));
     expect(await refusal("to-etask bad")).not.toMatch(/global/);
+  });
+
+  test("carries the global concurrency there and back, and also its absence", async () => {
+    const { evaluate } = await setUp();
+    const said = await evaluate(
+      program(`
+        const [real, own] = [open("mail"), open("mail", etask)];
+        const seen = [];
+        const move = async (direction, to) => {
+          await etask.moveJobs(direction, ["mail"], { Queue: bullmq.Queue, connection });
+          seen.push(await to.getGlobalConcurrency());
+        };
+        await real.add("send", 1, { delay: HOUR });
+        await real.setGlobalConcurrency(3);
+        await move("to-etask", own);
+        await own.setGlobalConcurrency(2);
+        await move("to-redis", real);
+        await real.removeGlobalConcurrency();
+        await move("to-etask", own);
+        console.log(JSON.stringify(seen));`),
+    );
+    expect(said).toContain("[3,2,null]");
   });
 
   test("refuses a wrong prefix, and workers on either side, but not in another database", async () => {

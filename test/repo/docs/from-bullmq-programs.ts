@@ -161,7 +161,7 @@ export const FILL_REFUSED = program(`
   await bad.upsertJobScheduler("local", { pattern: "0 9 1 1 *" });
   await bad.upsertJobScheduler("taken", { every: HOUR, startDate }, { data: 1 });
   await open("bad", etask).upsertJobScheduler("taken", { every: HOUR, startDate }, { data: 2 });
-  await bad.setGlobalConcurrency(3);
+  await bad.setGlobalConcurrency(3_000);
   await bad.setGlobalRateLimit(10, 1_000);
 `);
 
