@@ -35,7 +35,10 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   TASK_DUPLICATE: usage("Rename one of the two tasks in the app module."),
   TAG_MISMATCH: usage("Run etask tasks get ID to see the tags of the existing task."),
   ID_TAKEN: usage("Use another id, or omit it. Run etask tasks get ID to see the existing task."),
-  TASK_NOT_FOUND: failed("Run etask tasks list to see the existing tasks."),
+  TASK_NOT_FOUND: failed(
+    "Run etask tasks list to see the existing tasks. The id of a job of etask/bullmq needs its " +
+      "queue: etask tasks why ID --queue NAME",
+  ),
   TASK_RUNNING: failed("Wait for the task to finish. Run etask tasks watch to follow it."),
   CHANGED_SINCE: failed("Review the current state, then repeat the command with the new revision."),
   TASK_ENDED: failed("To see how to run it again: etask tasks why ID"),

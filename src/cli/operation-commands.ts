@@ -24,6 +24,7 @@ import { unlessThrows } from "../base/unless-throws.ts";
 import type { Page } from "../index.ts";
 import { type Cli, storeChoiceOf, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
+import { addQueueOfId, taskIdIn } from "./job-id.ts";
 import { unstoredAdvice } from "./recorded-app.ts";
 
 /** A run of a command, with the open app. */
@@ -139,11 +140,14 @@ function addOperation(group: Command, cli: Cli, name: string, shown: Presentatio
   const named = Object.entries(args).filter(([arg]) => shown.flags?.[arg] !== false);
   for (const [arg, { help }] of named) command.argument(`<${arg}>`, help);
   const readers = [addFlags(command, options, shown.flags), shown.moreFlags?.(command)];
+  const takesTaskId = name.startsWith("tasks.") && "id" in args;
+  if (takesTaskId) addQueueOfId(command);
   command.action(async () => {
     const given = command.optsWithGlobals();
     const input = Object.fromEntries(named.map(([arg], at) => [arg, command.processedArgs[at]]));
     for (const read of readers) Object.assign(input, await read?.(given, cli));
     await runWithApp({ cli, given, input }, name, async (run) => {
+      if (takesTaskId) input.id = await taskIdIn(run.app, given.queue, input.id);
       if (shown.act) await shown.act(run);
       else print(run, await perform(run, name, input), shown.render);
     });

@@ -10,11 +10,13 @@ import type { StreamEvent, TaskView } from "../../index.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { type Cli, type GlobalOptions, storeChoiceOf, withApp } from "../cli.ts";
+import { addQueueOfId, taskIdIn } from "../job-id.ts";
 import type { Output } from "../output.ts";
 import { catchStopSignals } from "../stop-signal.ts";
 import { reportEnd } from "../task-end.ts";
 
 interface StreamArguments extends GlobalOptions {
+  readonly queue?: string;
   readonly after?: string;
   readonly follow: boolean;
 }
@@ -41,17 +43,19 @@ export function addTasksStream(tasks: Command, cli: Cli): void {
     .option("--after <cursor>", "continue after this cursor")
     .option("--no-follow", "print only what has been written so far")
     .addHelpText("after", EXAMPLES);
+  addQueueOfId(command);
   command.action((id: string, name: string | undefined) =>
     show(cli, id, name, command.optsWithGlobals()),
   );
 }
 
-async function show(cli: Cli, id: string, named: string | undefined, given: StreamArguments) {
-  const { after, follow, ...global } = await storeChoiceOf(cli, given);
+async function show(cli: Cli, givenId: string, named: string | undefined, given: StreamArguments) {
+  const { after, follow, queue, ...global } = await storeChoiceOf(cli, given);
   const { output } = cli;
   using stop = catchStopSignals(cli.clock);
   const { signal } = stop;
   await withApp(cli, { ...global, addsNothing: true }, async (app) => {
+    const id = await taskIdIn(app, queue, givenId);
     // With `--no-follow`, an already aborted signal makes `onlyStream` look just once.
     const name = named ?? (await onlyStream(cli, app, id, follow ? signal : AbortSignal.abort()));
     let ended: TaskView["state"] | undefined;

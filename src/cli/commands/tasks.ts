@@ -48,7 +48,7 @@ export function addTasks(program: Command, cli: Cli): void {
       act: waitForTask,
     },
     changes: addTasksWatch,
-    why: { notes: WHY_NOTES, examples: ["ticket-81"], render: printWhy },
+    why: { notes: WHY_NOTES, examples: ["ticket-81", "42 --queue mail"], render: printWhy },
     tree: SHOW_TREE,
     actions: {
       examples: ["order-7"],

@@ -1,0 +1,82 @@
+/** The commands find a job by the id and the queue that its application knows. */
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { Queue } from "../../../src/bullmq/index.ts";
+import { createApp } from "../../../src/index.ts";
+import { withinAt } from "../cli/within.ts";
+
+const HOUR = 3_600_000;
+
+/** A store with delayed jobs, each given by prefix, queue and id. Its name is all three. */
+async function storeWith(...jobs: (readonly [string, string, string])[]) {
+  const folder = await mkdtemp(join(tmpdir(), "etask-job-ids-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const store = `embedded:${folder}`;
+  await using app = await createApp({ store, logger: false });
+  for (const [prefix, name, jobId] of jobs) {
+    const queue = new Queue(name, { app, prefix });
+    await queue.add(`${prefix} ${name} ${jobId}`, {}, { jobId, delay: HOUR });
+    await queue.close();
+  }
+  return (...args: string[]) => withinAt(store, "tasks", ...args);
+}
+
+test("bullmq: why finds a job by its own id, with each name of its queue", async () => {
+  const tasks = await storeWith(
+    ["bull", "mail", "42"],
+    ["bull", "reports", "42"],
+    ["bull", "{mail queue}", "ada #1"],
+    ["shop:{eu}", "mail", "42"],
+  );
+  for (const [id, queue, name] of [
+    ["42", "mail", "bull mail 42"],
+    ["42", "bull-mail", "bull mail 42"],
+    ["42", "bull:mail", "bull mail 42"],
+    ["bull-mail.42", "mail", "bull mail 42"],
+    ["42", "reports", "bull reports 42"],
+    ["ada #1", "{mail queue}", "bull {mail queue} ada #1"],
+    ["42", "shop:{eu}:mail", "shop:{eu} mail 42"],
+  ] as const) {
+    const { stdout, stderr } = await tasks("why", id, "--queue", queue);
+    expect(stdout, stderr).toContain(`Label: ${name}`);
+  }
+});
+
+test("bullmq: the advice for a job that is not found can be followed", async () => {
+  const tasks = await storeWith(["shop", "mail", "42"]);
+  const bare = await tasks("why", "42");
+  expect(bare).toMatchObject({ code: 1, stderr: expect.stringContaining("why ID --queue NAME") });
+  const named = await tasks("why", "42", "--queue", "mail");
+  expect(named).toMatchObject({ code: 1, stderr: expect.stringContaining("write PREFIX:mail") });
+  expect((await tasks("why", "42", "--queue", "shop:mail")).stdout).toContain("shop mail 42");
+  const other = await tasks("why", "43", "--queue", "shop:mail");
+  expect(other).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("Task shop-mail.43 was"),
+  });
+});
+
+test("bullmq: a name that fits the jobs of two queues changes neither", async () => {
+  const tasks = await storeWith(["shop", "mail", "42"], ["bull", "shop-mail", "42"]);
+  const { code, stderr } = await tasks("remove", "42", "--queue", "shop-mail");
+  expect([code, stderr]).toEqual([2, expect.stringContaining("bull-shop-mail.42 or shop-mail.42")]);
+  expect((await tasks("list", "--json")).stdout.trim().split("\n")).toHaveLength(2);
+});
+
+test("bullmq: the other commands take a job's id too, and why explains a removed job", async () => {
+  const tasks = await storeWith(["bull", "mail", "ada #1"], ["bull", "reports", "ada #1"]);
+  const job = ["ada #1", "--queue", "mail"];
+  const state = async (queue: string) =>
+    JSON.parse((await tasks("get", "ada #1", "--queue", queue, "--json")).stdout).state;
+  for (const args of [["log"], ["tree"], ["actions"], ["stream", "--no-follow"]]) {
+    expect(await tasks(...args, ...job), args[0]).toMatchObject({ code: 0 });
+  }
+  await tasks("edit", "ada #1", "--from-queue", "mail", "--in", "0");
+  expect(await state("mail")).toBe("pending");
+  await tasks("cancel", ...job);
+  expect([await state("mail"), await state("reports")]).toEqual(["cancelled", "scheduled"]);
+  expect(await tasks("remove", ...job)).toMatchObject({ code: 0 });
+  expect((await tasks("why", ...job)).stdout).toContain("It was removed");
+});
