@@ -14,6 +14,7 @@ import type { FailReason } from "../../task/records/entry-records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { isRefusedResult } from "../retry/done-work.ts";
 import { CHANGES } from "./changes.ts";
+import { withLostAttempts } from "./lost-attempts.ts";
 import { because, type WhyReason, withDetails, withError } from "./reason.ts";
 
 /** Completes "It failed because …" for each stored reason. */
@@ -42,7 +43,10 @@ export function whyEnded(
     case "succeeded":
       if (end.resolved)
         return because("succeeded", `It was resolved ${ago}${byWhom(redacted.resolved ?? {})}`);
-      return because("succeeded", `It succeeded ${ago}, in attempt ${end.attempt}`);
+      return withLostAttempts(
+        because("succeeded", `It succeeded ${ago}, in attempt ${end.attempt}`),
+        redacted,
+      );
     case "cancelled": {
       const text = `It was cancelled ${ago}${byWhom(redacted.cancel ?? {})}`;
       const reason = because("cancelled", text, show);

@@ -23,6 +23,7 @@ import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
 import { stageOfStep } from "../space/stages.ts";
 import { template } from "./changes.ts";
+import { withLostAttempts } from "./lost-attempts.ts";
 import { OPERATING_STEPS } from "./operating-steps.ts";
 import { because, type RedactTask, type WhyReason, withDetails, withStep } from "./reason.ts";
 import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
@@ -114,7 +115,8 @@ export async function whyRunning(
     const agent = redacted.agent === undefined ? "" : `, on agent ${redacted.agent}`;
     const text = `Attempt ${state?.attempt} has been ${activity}${since} ${where}${agent}`;
     const show = hasSteps(state) ? (`etask tasks tree ${id}` as const) : undefined;
-    reasons.push(because("running", text, show ?? `etask tasks log ${id} --follow`));
+    const running = because("running", text, show ?? `etask tasks log ${id} --follow`);
+    reasons.push(withLostAttempts(running, redacted));
     // No record shows that a handler waits before its first step.
     const stage = stageOfStep(state ?? {});
     if (noSpace.length === 0) reasons.push(...(await whyNoSpace(store, task, stage)));

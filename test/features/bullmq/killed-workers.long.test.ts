@@ -221,6 +221,9 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const heir = new library.Worker("mail", async ({ data }) => data, { app });
     try {
       expect(await job.waitUntilFinished()).toBe("x".repeat(size));
+      expect((await app.tasks.why(`bull-mail.${job.id}`)).reasons[0].text).toMatch(
+        /in attempt 2\. Attempt 1 was interrupted, because its worker \w+ was lost$/,
+      );
     } finally {
       await Promise.all([heir.close(), queue.close()]);
     }
