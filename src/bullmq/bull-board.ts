@@ -5,7 +5,7 @@
  * must still get that refusal, so only the board gets other answers. It makes the same calls as
  * they do, and is told apart by its files in the stack. If those are bundled, it is refused too.
  */
-import { handled } from "./missing.ts";
+import { refusedPromise } from "./missing.ts";
 import { unsupported, unsupportedMember } from "./refusals.ts";
 
 /** The dialog "Redis details" turns the page blank after an error, or without a peak of memory. */
@@ -27,9 +27,10 @@ export function serveBoard(prototype: object): void {
   Object.defineProperties(prototype, {
     // By this, the adapter accepts a queue whose class is not from the package `bullmq`.
     metaValues: { value: { version: "bullmq:etask" }, ...changeable },
-    getBackend: { value: () => ({ client: clientOrRefusal("getBackend") }), ...changeable },
+    getBackend: { value: () => backendOrRefusal(), ...changeable },
     client: {
-      get: () => handled((async () => clientOrRefusal("client"))()),
+      get: () =>
+        isServedToBoard() ? Promise.try(clientOfBoard) : refusedPromise("queue", "client"),
       set(value: unknown) {
         Reflect.set(base, "client", value, this);
       },
@@ -38,9 +39,17 @@ export function serveBoard(prototype: object): void {
   });
 }
 
-function clientOrRefusal(member: string): typeof NO_REDIS {
+function isServedToBoard(): boolean {
+  return isCalledByBoard("redisStats") || isCalledByBoard("flow");
+}
+
+function backendOrRefusal(): { client: typeof NO_REDIS } {
+  if (!isServedToBoard()) throw unsupportedMember("queue", "getBackend");
+  return { client: clientOfBoard() };
+}
+
+function clientOfBoard(): typeof NO_REDIS {
   if (isCalledByBoard("redisStats")) return NO_REDIS;
-  if (!isCalledByBoard("flow")) throw unsupportedMember("queue", member);
   // The page of every job polls its flow. With this status it shows none, instead of an alert.
   throw Object.assign(unsupported("FlowProducer"), { statusCode: 200 });
 }

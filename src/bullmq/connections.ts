@@ -1,5 +1,5 @@
 /** Refuses one queue with two connections: on Redis they were two queues, and here they mix. */
-import { InvalidOptionsError } from "../index.ts";
+import { unsupported } from "./refusals.ts";
 import type { QueueBaseOptions } from "./types.ts";
 
 interface Claim {
@@ -16,9 +16,10 @@ export function claimConnection(name: string, key: string, opts: QueueBaseOption
   const claim = { key, app: opts.app, address: addressOf(opts.connection) };
   for (const { key: otherKey, app, address } of claims) {
     if (otherKey !== key || app !== claim.app || address === claim.address) continue;
-    throw new InvalidOptionsError(
-      `The queue ${name} has two connections, ${address} and ${claim.address}, whose jobs would ` +
-        "mix in one store. Give each its own prefix.",
+    throw unsupported(
+      `the queue ${name} with two connections, ${address} and ${claim.address}, whose jobs would ` +
+        "mix in one store",
+      "Give each its own prefix.",
     );
   }
   claims.add(claim);

@@ -2,7 +2,7 @@
  * BullMQ's classes and members that the layer lacks. They exist, so that their use is refused by
  * name. The types of the classes lack the members, so the compiler refuses them first.
  */
-import { unsupported, unsupportedMember } from "./refusals.ts";
+import { logged, refusalOfMember, unsupported, unsupportedMember } from "./refusals.ts";
 
 /** The names of missing members, separated by spaces, by how they are used. */
 interface MissingMembers {
@@ -28,14 +28,26 @@ export function refuseMembers(target: object, owner: string, members: MissingMem
   };
   define(calls, (name) => ({ value: rejecting(name), writable: true }));
   define(syncCalls, (name) => ({ value: throwing(name), writable: true }));
-  define(promises, (name) => ({ get: () => handled(rejecting(name)()), set: overriding(name) }));
+  define(promises, (name) => ({ get: () => refusedPromise(owner, name), set: overriding(name) }));
   define(values, (name) => ({ get: throwing(name), set: overriding(name) }));
 }
 
-/** Reading a property must not end the process with an unhandled rejection. */
-export function handled(promise: Promise<unknown>): Promise<unknown> {
+/**
+ * The value of a missing property that is a promise. Merely reading it neither ends the process
+ * with an unhandled rejection, nor logs the refusal. Waiting for it logs.
+ */
+export function refusedPromise(owner: string, name: string): Promise<never> {
+  const error = refusalOfMember(owner, name);
+  const promise = Promise.reject(error);
   promise.catch(() => {});
-  return promise;
+  const wait = (...handlers: Parameters<Promise<unknown>["then"]>) => {
+    logged(error);
+    return Promise.prototype.then.apply(promise, handlers);
+  };
+  // `await` would skip the `then` of a promise whose constructor is `Promise`.
+  Object.defineProperty(promise, "constructor", { value: undefined });
+  // biome-ignore lint/suspicious/noThenProperty: it is a promise.
+  return Object.defineProperty(promise, "then", { value: wait });
 }
 
 /** A subclass may have a field of its own with such a name. */

@@ -3,7 +3,7 @@ import { HistoryLostError, type TaskChange, type TaskState, type TaskView } from
 import { persist } from "./background.ts";
 import { QueueDrain } from "./drained.ts";
 import { optionsOfClass, QueueBase } from "./queue-base.ts";
-import { unsupported, warn } from "./refusals.ts";
+import { logUnsupported } from "./refusals.ts";
 import {
   attemptsMadeOf,
   GETS_LIMIT,
@@ -69,7 +69,7 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
     super(name, given, OPTIONS, backendFactory);
     this.on("newListener", (event) => {
       if (!NEVER_EMITTED.includes(event)) return;
-      warn(unsupported(`the event ${event} of QueueEvents`, "Remove its listener.").message);
+      logUnsupported(`the event ${event} of QueueEvents`, "Remove its listener.");
     });
     if (opts.autorun === false) return;
     this.acquire();

@@ -1,5 +1,11 @@
-/** Refuses by name what cannot be honoured, and says how etask does it. */
+/**
+ * Refuses by name what cannot be honoured, and says how etask does it. Applications catch such
+ * errors and go on without a feature, so each is also logged once. The guide tells users to search
+ * their log for "does not support", which every such line contains.
+ */
 import { inspect } from "node:util";
+import { isLoggingOff, logWithoutLogger } from "../base/events/event-log.ts";
+import { publish } from "../base/events/events.ts";
 import { isFirstWarning } from "../base/events/first-warning.ts";
 import { InvalidOptionsError } from "../index.ts";
 
@@ -11,6 +17,9 @@ const MANUAL = "Return or throw from the processor, or use app.tasks.take.";
 const SANDBOXES = "Pass a function, or define a task with the option isolate.";
 const ONLY_PRO = "It is an option of BullMQ Pro. Define a task with the option limit or batch.";
 const OTHERWISE = "Remove its use.";
+
+/** Bull Board tries members that it can do without, and an inspection may read every getter. */
+const PROBING_CALLER = /@bull-board[\\/]api[\\/]|node:internal\/util\/inspect/;
 
 /** By option, member or class. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -46,24 +55,56 @@ function each(names: string, advice: string): Record<string, string> {
   return Object.fromEntries(names.split(" ").map((name) => [name, advice]));
 }
 
-/** The error for a feature that is not supported. */
+/** The error for a feature that is not supported. It is logged. */
 export function unsupported(what: string, advice?: string): InvalidOptionsError {
+  return logged(refusalOf(what, advice));
+}
+
+/** The error for a member that is not supported, such as `queue.toKey`. It is logged. */
+export function unsupportedMember(owner: string, name: string): InvalidOptionsError {
+  return logged(refusalOfMember(owner, name));
+}
+
+/** Like {@link unsupportedMember}, but not logged yet. */
+export function refusalOfMember(owner: string, name: string): InvalidOptionsError {
+  return refusalOf(`${owner}.${name}`, adviceFor(name));
+}
+
+function refusalOf(what: string, advice?: string): InvalidOptionsError {
   const fix = advice ?? adviceFor(what) ?? OTHERWISE;
   return new InvalidOptionsError(`etask/bullmq does not support ${what}. ${fix}`);
 }
 
-/** The error for a member that is not supported, such as `queue.client`. */
-export function unsupportedMember(owner: string, name: string): InvalidOptionsError {
-  return unsupported(`${owner}.${name}`, adviceFor(name));
+/** Logs a refusal once in a process, unless its stack shows a mere probe. Returns the error. */
+export function logged<Refusal extends Error>(
+  error: Refusal,
+  refusal: string = error.message,
+): Refusal {
+  if (PROBING_CALLER.test(String(error.stack)) || !isFirstWarning(`refusal ${refusal}`))
+    return error;
+  publish("etask:bullmq:refused", { refusal });
+  if (!isLoggingOff()) logWithoutLogger("etask:bullmq:refused", { refusal });
+  return error;
+}
+
+/** Logs that a feature is not supported, where the call goes on without it. */
+export function logUnsupported(what: string, advice: string): void {
+  unsupported(what, advice);
 }
 
 function adviceFor(name: string): string | undefined {
   return Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
 }
 
-/** The error for a value that is not allowed. */
+/** The error for a value that is not allowed. It is logged without the value, which may vary. */
 export function invalid(field: string, rule: string, given: unknown): InvalidOptionsError {
-  return new InvalidOptionsError(`${field} must be ${rule}; got ${inspect(given, { depth: 0 })}.`);
+  const error = new InvalidOptionsError(
+    `${field} must be ${rule}; got ${inspect(given, { depth: 0 })}.`,
+  );
+  return logged(
+    error,
+    `etask/bullmq does not support a value that it got. ${field} must be ${rule}.`,
+  );
 }
 
 /** Names that are separated by spaces. */

@@ -251,11 +251,14 @@ test("tidy: etask/bullmq imports only the public entry, and a few modules of the
   expect(new Set(findings)).toEqual(
     new Set([
       "src/base/async/pending-calls.ts",
+      "src/base/events/event-log.ts",
+      "src/base/events/events.ts",
       "src/base/events/first-warning.ts",
       "src/base/non-finite.ts",
       "src/base/process/process-wide.ts",
       "src/base/time/clock.ts",
       "src/base/time/duration.ts",
+      "src/base/values/job-names.ts",
       "src/base/values/marks.ts",
       "src/base/values/random.ts",
       "src/task/define/internal-members.ts",
