@@ -44,10 +44,14 @@ export function refusedPromise(owner: string, name: string): Promise<never> {
     logged(error);
     return Promise.prototype.then.apply(promise, handlers);
   };
-  // `await` would skip the `then` of a promise whose constructor is `Promise`.
-  Object.defineProperty(promise, "constructor", { value: undefined });
-  // biome-ignore lint/suspicious/noThenProperty: it is a promise.
-  return Object.defineProperty(promise, "then", { value: wait });
+  // `await` would skip the `then` of a promise whose constructor is `Promise`. As own properties,
+  // these two would turn off V8's fast paths for all promises.
+  const prototype = Object.create(Promise.prototype, {
+    constructor: { value: undefined },
+    // biome-ignore lint/suspicious/noThenProperty: its call shows that somebody waits.
+    then: { value: wait },
+  });
+  return Object.setPrototypeOf(promise, prototype);
 }
 
 /** A subclass may have a field of its own with such a name. */

@@ -77,8 +77,8 @@ async function fillQueue(store: string): Promise<Queue> {
   return queue;
 }
 
-/** Starts the guide's program, and returns its address. */
-async function startBoard(folder: string, store: string): Promise<string> {
+/** Starts the guide's program, and returns its address and its log. */
+async function startBoard(folder: string, store: string) {
   const port = await freePort();
   await writeFile(join(folder, "board.mjs"), blockWith("// board.mjs").replace("3000", `${port}`));
   const { lines, ended, kill } = start(["node", "board.mjs"], folder, { ETASK_STORE: store });
@@ -93,7 +93,7 @@ async function startBoard(folder: string, store: string): Promise<string> {
   const url = `http://127.0.0.1:${port}`;
   const answer = () => fetch(`${url}/api/queues`).catch(() => said);
   await expect.poll(answer, POLLING).toMatchObject({ status: 200 });
-  return url;
+  return { url, log: () => said };
 }
 
 /** Opens a page. Its faults are uncaught errors, and the responses for which the board alerts. */
@@ -147,7 +147,8 @@ describe.each([
   test("from BullMQ: the board lists jobs, shows one, retries and cleans", async () => {
     const store = `embedded:${join(folder, "store")}`;
     const queue = await fillQueue(store);
-    const { page, faults } = await openBoard(await startBoard(folder, store));
+    const board = await startBoard(folder, store);
+    const { page, faults } = await openBoard(board.url);
 
     await page.goto("/queue/mail?status=completed");
     await expectJobs(page, "lkjihgfedc");
@@ -179,6 +180,7 @@ describe.each([
     await page.locator("header li button").first().click(); // Redis details
     await page.getByText("does not support Redis statistics").waitFor();
     expect(faults).toEqual([]);
+    expect(board.log()).not.toContain("does not support");
 
     const edit = { data: { jobData: { to: "eve" } } };
     const refusal = await page.request.patch("/api/queues/mail/to-ada/update-data", edit);
