@@ -6,7 +6,7 @@
 import { inspect } from "node:util";
 import { isLoggingOff, logWithoutLogger } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
-import { isFirstWarning } from "../base/events/first-warning.ts";
+import { isFirstWarning } from "../base/first-warning.ts";
 import { InvalidOptionsError } from "../index.ts";
 
 const FLOWS = "Start the children from the processor, with job.ctx.run or job.ctx.map.";

@@ -5,7 +5,7 @@
 
 import { logWithoutLogger } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
-import { isFirstWarning } from "../base/events/first-warning.ts";
+import { isFirstWarning } from "../base/first-warning.ts";
 import { CANVAS } from "../base/values/canvas-names.ts";
 
 const OPTIONS_MAX = 100;

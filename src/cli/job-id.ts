@@ -14,7 +14,7 @@ const DEFAULT_PREFIX = "bull";
 /** Adds the flag whose value {@link taskIdIn} takes. */
 export function addQueueOfId(command: Command): void {
   command.option(
-    "--queue <name>",
+    "--queue <job-queue>",
     "ID is a job of this queue of etask/bullmq; NAME or PREFIX:NAME",
   );
 }

@@ -3,7 +3,7 @@
  * `unique` is not recomputed when an edit or a manual retry changes the input.
  */
 import { publish } from "../../base/events/events.ts";
-import { isFirstWarning } from "../../base/events/first-warning.ts";
+import { isFirstWarning } from "../../base/first-warning.ts";
 import { OPTION_TABLE, optionEffectIn, type TaskOptions } from "./enqueue-options.ts";
 import { EFFECT_REASONS } from "./option-table.ts";
 

@@ -5,7 +5,7 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
-import { isFirstWarning } from "../../base/events/first-warning.ts";
+import { isFirstWarning } from "../../base/first-warning.ts";
 import { CLAIM_KINDS } from "../keys/claim-keys.ts";
 import type { ClaimOptions } from "./claim.ts";
 import { CANVAS_PARTS } from "./internal-members.ts";

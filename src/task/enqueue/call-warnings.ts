@@ -1,7 +1,7 @@
 /** Warns once for each store and task name of a call whose input is ignored. */
 import { isDeepStrictEqual } from "node:util";
 import { hasListeners, publish } from "../../base/events/events.ts";
-import { isFirstWarning } from "../../base/events/first-warning.ts";
+import { isFirstWarning } from "../../base/first-warning.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
 import { originOf } from "../../store/passing-store.ts";
 import type { Store } from "../../store/store.ts";

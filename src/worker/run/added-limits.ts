@@ -16,7 +16,7 @@
  */
 import { messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
-import { isFirstWarning } from "../../base/events/first-warning.ts";
+import { isFirstWarning } from "../../base/first-warning.ts";
 import { isBudget } from "../../broker/limits/budget-cache.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { withoutInheritedPermits } from "../../broker/moves/change-spec.ts";

@@ -166,10 +166,10 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
         /bad, scheduler local: .*Set TZ/,
         /bad, scheduler nightly: .*lifo/,
         /bad, scheduler taken: Another scheduler/,
-        /bad: .*a global concurrency of 3000, which is above 1000/,
         /bad: It has a global rate limit/,
         /bad: The job dead is running, or has stalled/,
         /bad: The job parent waits for its children/,
+        /bad: .*a global concurrency of 3000, which is above 1000/,
         /goood: It is not in Redis with the prefix bull/,
       ].map((problem) => expect.stringMatching(problem)),
     );

@@ -42,7 +42,8 @@ export function commandsText(words: string, app: App, latest: Map<string, string
     explained.add(meaning);
     latest.set(`${long}`, meaning);
     // `--at` has two meanings, which its value tells apart.
-    if (isKnown) return { known: `\`${long === "--at" ? flags : long}\`` };
+    if (isKnown)
+      return { known: `\`${long === "--at" || flags.includes("<job-queue>") ? flags : long}\`` };
     const shown = argChoices ? `${long} <${argChoices.join("|")}>` : flags;
     const usual = typeof defaultValue === "string" ? ` (default: ${defaultValue})` : "";
     return { line: `  - \`${shown}\`: ${description}${usual}` };
@@ -72,8 +73,10 @@ function methodsText(noun: string, app: App): string[] {
   // `app.store` is the raw store, and has nothing to do with `etask store`.
   if (typeof group !== "object" || noun === "store") return [];
   const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
-  const source = textOf("src/app/tasks-and-workers.ts");
-  const isInternal = (name: string) => new RegExp(`@internal.*\\n +${name}\\(`).test(source);
+  const files = ["app/tasks-and-workers", "broker/queues", "broker/limits"];
+  const source = files.map((file) => textOf(`src/${file}.ts`)).join("\n");
+  const isInternal = (name: string) =>
+    new RegExp(`@internal.*\\n +(async )?${name}\\(`).test(source);
   const names = own.filter((name) => name !== "constructor" && !isInternal(name));
   return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
 }

@@ -51,6 +51,7 @@ async function runUntil(signal: NodeJS.Signals, main: string, folder: string, en
   kill(signal);
   const code = await ended;
   expect(said).toContain("worker: slow sent to ada");
+  expect(said).not.toContain("does not support");
   return { code, said };
 }
 

@@ -253,7 +253,7 @@ test("tidy: etask/bullmq imports only the public entry, and a few modules of the
       "src/base/async/pending-calls.ts",
       "src/base/events/event-log.ts",
       "src/base/events/events.ts",
-      "src/base/events/first-warning.ts",
+      "src/base/first-warning.ts",
       "src/base/non-finite.ts",
       "src/base/process/process-wide.ts",
       "src/base/time/clock.ts",

@@ -1,6 +1,6 @@
 /** Lets a warning that could repeat for every task or call be given only once. */
-import { remember } from "../collections/remember.ts";
-import { processWide } from "../process/process-wide.ts";
+import { remember } from "./collections/remember.ts";
+import { processWide } from "./process/process-wide.ts";
 
 /** For each owner. Beyond this, the oldest warning is forgotten, and may come again. */
 export const WARNINGS_REMEMBERED_MAX = 10_000;
