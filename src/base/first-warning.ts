@@ -12,8 +12,9 @@ const warnings = processWide("warnings", () => new WeakMap<object, Map<string, t
  * counts for the whole process, or for the `owner`, such as an app, for as long as that lives.
  */
 export function isFirstWarning(key: string, owner: object = warnings): boolean {
-  const given = warnings.getOrInsertComputed(owner, () => new Map());
+  const given = warnings.get(owner) ?? new Map<string, true>();
   if (given.has(key)) return false;
+  warnings.set(owner, given);
   remember(given, key, true, WARNINGS_REMEMBERED_MAX);
   return true;
 }

@@ -18,8 +18,13 @@ const SANDBOXES = "Pass a function, or define a task with the option isolate.";
 const ONLY_PRO = "It is an option of BullMQ Pro. Define a task with the option limit or batch.";
 const OTHERWISE = "Remove its use.";
 
-/** Bull Board tries members that it can do without, and an inspection may read every getter. */
-const PROBING_CALLER = /@bull-board[\\/]api[\\/]|node:internal\/util\/inspect/;
+/** The stack frames of callers that only try a member, and do without it. */
+const PROBING_CALLERS = [
+  /@bull-board[\\/]api[\\/]/,
+  // Asks for the state of the connection at a shutdown.
+  /@nestjs[\\/]bullmq[\\/]dist[\\/]utils[\\/]helpers\./,
+  /node:internal\/util\/inspect/,
+];
 
 /** By option, member or class. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -80,8 +85,8 @@ export function logged<Refusal extends Error>(
   error: Refusal,
   refusal: string = error.message,
 ): Refusal {
-  if (PROBING_CALLER.test(String(error.stack)) || !isFirstWarning(`refusal ${refusal}`))
-    return error;
+  const isProbe = PROBING_CALLERS.some((frame) => frame.test(String(error.stack)));
+  if (isProbe || !isFirstWarning(`refusal ${refusal}`)) return error;
   publish("etask:bullmq:refused", { refusal });
   if (!isLoggingOff()) logWithoutLogger("etask:bullmq:refused", { refusal });
   return error;
