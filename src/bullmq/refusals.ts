@@ -3,6 +3,7 @@
  * errors and go on without a feature, so each is also logged once. The guide tells users to search
  * their log for "does not support", which every such line contains.
  */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { inspect } from "node:util";
 import { isLoggingOff, logWithoutLogger } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
@@ -25,6 +26,8 @@ const PROBING_CALLERS = [
   /@nestjs[\\/]bullmq[\\/]dist[\\/]utils[\\/]helpers\./,
   /node:internal\/util\/inspect/,
 ];
+
+const trial = new AsyncLocalStorage<true>();
 
 /** By option, member or class. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -85,11 +88,17 @@ export function logged<Refusal extends Error>(
   error: Refusal,
   refusal: string = error.message,
 ): Refusal {
-  const isProbe = PROBING_CALLERS.some((frame) => frame.test(String(error.stack)));
+  const isProbe =
+    trial.getStore() || PROBING_CALLERS.some((frame) => frame.test(String(error.stack)));
   if (isProbe || !isFirstWarning(`refusal ${refusal}`)) return error;
   publish("etask:bullmq:refused", { refusal });
   if (!isLoggingOff()) logWithoutLogger("etask:bullmq:refused", { refusal });
   return error;
+}
+
+/** Logs none of the refusals in `work`, which only finds out what would be refused. */
+export function asTrial<Result>(work: () => Result): Result {
+  return trial.run(true, work);
 }
 
 /** Logs that a feature is not supported, where the call goes on without it. */

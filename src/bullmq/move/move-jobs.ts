@@ -6,7 +6,7 @@ import { type AppOptions, createApp, InvalidOptionsError, isEtaskError } from ".
 import { appOptionsFor } from "../apps.ts";
 import { asError } from "../errors.ts";
 import { Queue } from "../queue.ts";
-import { invalid, refuseUnknown } from "../refusals.ts";
+import { asTrial, invalid, refuseUnknown } from "../refusals.ts";
 import { keepOf } from "../stored-job.ts";
 import type { JobsOptions, Untyped } from "../types.ts";
 import { copyJob, copyScheduler, holderOfId, requireFreeKey } from "./copies.ts";
@@ -73,9 +73,9 @@ export async function moveJobs(
       const [from, to] = direction === "to-etask" ? [redis, store] : [store, redis];
       moves.push({ name, from, to, defaults, contents: await from.contents() });
     }
-    await check(moves, (name) =>
-      direction === "to-etask" ? new Rehearsal(name, appOptions, app.store.url) : undefined,
-    );
+    const rehearse = (name: string) =>
+      direction === "to-etask" ? new Rehearsal(name, appOptions, app.store.url) : undefined;
+    await asTrial(() => check(moves, rehearse));
     const report: MoveReport = {};
     for (const move of moves) report[move.name] = await copy(move);
     for (const move of moves) await remove(move);

@@ -174,6 +174,7 @@ describe.each(["bullmq5", "bullmq"] as const)("the move script on %s", (peer) =>
       ].map((problem) => expect.stringMatching(problem)),
     );
     expect(await evaluate(SNAPSHOT)).toBe(before);
+    expect(said).not.toMatch(/^etask: .*does not support/m);
 
     const calls = said.match(/queue\.remove\w+\(.*?\)/g) ?? [];
     expect(calls).toHaveLength(2);
