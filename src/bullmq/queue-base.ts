@@ -42,7 +42,7 @@ export function optionsOfClass(owner: string, known: string, refused: string): O
 
 /** @internal A Queue may share the `settings` of its Worker. */
 export function checkSettings(settings: object | undefined): void {
-  refuseUnknown("settings", settings ?? {}, "backoffStrategy");
+  refuseUnknown("settings", settings ?? {}, "backoffStrategy repeatKeyHashAlgorithm");
 }
 
 /** The base class of Queue, Worker and QueueEvents. */

@@ -2,14 +2,20 @@
  * BullMQ 5's option `repeat`. A repeatable job is a scheduler whose id is the key that BullMQ 5
  * gives it, so the `add` at an application's start finds one that was moved from Redis.
  */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { JobOwner } from "./job.ts";
 import { scheduledJobId, scheduleName } from "./names.ts";
 import { unsupported, warnIgnored } from "./refusals.ts";
 import { repeatOf, usedCountOf } from "./repeat.ts";
 import { type NextJob, removeScheduler, templateInputOf, upsertScheduler } from "./schedulers.ts";
 import type { StoredQueue } from "./stored-queue.ts";
-import type { JobSchedulerJson, JobsOptions, RepeatableJob, RepeatOptions } from "./types.ts";
+import type {
+  JobSchedulerJson,
+  JobsOptions,
+  QueueOptions,
+  RepeatableJob,
+  RepeatOptions,
+} from "./types.ts";
 
 /** The two keys that a repeatable job may have. */
 interface RepeatKeys {
@@ -18,12 +24,24 @@ interface RepeatKeys {
   readonly current: string;
 }
 
+/** A Queue. Its `settings.repeatKeyHashAlgorithm` decides its keys. */
+interface RepeatingQueue extends JobOwner {
+  readonly opts: Pick<QueueOptions, "settings">;
+}
+
 /** BullMQ 5's keys for the job with this name and these options. */
-export function repeatKeysOf(name: string, repeat: RepeatOptions): RepeatKeys {
+export function repeatKeysOf(
+  name: string,
+  repeat: RepeatOptions,
+  { settings }: RepeatingQueue["opts"] = {},
+): RepeatKeys {
   const { key, jobId, endDate, tz, pattern, every } = repeat;
   const end = endDate && new Date(endDate).getTime();
   const legacy = `${name}:${jobId || ""}:${end || ""}:${tz || ""}:${pattern || every}`;
-  return { legacy, current: String(key ?? createHash("md5").update(legacy).digest("hex")) };
+  return {
+    legacy,
+    current: String(key ?? hash(settings?.repeatKeyHashAlgorithm || "md5", legacy)),
+  };
 }
 
 /**
@@ -31,7 +49,7 @@ export function repeatKeysOf(name: string, repeat: RepeatOptions): RepeatKeys {
  * `movedKey` is the key that it had in Redis.
  */
 export async function addRepeatable(
-  owner: JobOwner,
+  owner: RepeatingQueue,
   name: string,
   data: unknown,
   options: JobsOptions,
@@ -47,7 +65,7 @@ export async function addRepeatable(
   const template = templateInputOf(name, data, opts);
   if (count >= (repeat.limit ?? Infinity)) return undefined;
   return owner.use(async (queue) => {
-    const scheduler = movedKey ?? (await keyIn(queue, repeatKeysOf(name, repeat)));
+    const scheduler = movedKey ?? (await keyIn(queue, repeatKeysOf(name, repeat, owner.opts)));
     const input = { ...template, scheduler, repeat, repeatable: true as const };
     return upsertScheduler({ owner, queue, input, count, immediately: Boolean(given.immediately) });
   });
@@ -72,12 +90,12 @@ function repeatOptionsOf({ repeat, jobId, prevMillis, delay }: JobsOptions): Rep
 
 /** Whether these are the options of a job that a repeatable job of this queue has added. */
 export function isOwnRepeatable(
-  owner: JobOwner,
+  owner: RepeatingQueue,
   name: string,
   opts: JobsOptions,
 ): Promise<boolean> {
   return owner.use(async (queue) => {
-    const scheduler = await keyIn(queue, repeatKeysOf(name, opts.repeat ?? {}));
+    const scheduler = await keyIn(queue, repeatKeysOf(name, opts.repeat ?? {}, owner.opts));
     if (opts.jobId !== scheduledJobId(scheduler, Number(opts.prevMillis))) return false;
     return (await queue.app.schedules.get(scheduleName(queue.key, scheduler))) !== undefined;
   });
@@ -90,13 +108,15 @@ export function optionsOfCopy(opts: JobsOptions): JobsOptions {
 }
 
 /** Removes the repeatable job that these options would add. Returns whether it existed. */
-export async function removeRepeatable(
-  queue: StoredQueue,
+export function removeRepeatable(
+  owner: RepeatingQueue,
   name: string,
   repeat: RepeatOptions,
 ): Promise<boolean> {
-  const { legacy, current } = repeatKeysOf(name, repeat);
-  return (await removeScheduler(queue, legacy)) || removeScheduler(queue, current);
+  return owner.use(async (queue) => {
+    const { legacy, current } = repeatKeysOf(name, repeat, owner.opts);
+    return (await removeScheduler(queue, legacy)) || removeScheduler(queue, current);
+  });
 }
 
 /** A scheduler, as `getRepeatableJobs` lists it. */

@@ -7,9 +7,9 @@
  * the Worker that takes it next fails it without calling the processor. So the failure has the
  * usual events and removal.
  *
- * Other Workers record nothing. Whoever allows one restart can bear another, so they leave it to
- * etask to fail a job that keeps crashing them (`broker/moves/suspects.ts`). That spares the jobs
- * beside it, which a count of stalls would fail too.
+ * With a `maxStalledCount` above 0, only a job that has used up its stalls pays for that record. A
+ * Worker without the option leaves it to etask to fail a job that keeps crashing it
+ * (`broker/moves/suspects.ts`). That spares the jobs beside it, which a count would fail too.
  */
 import type { TaskView } from "../index.ts";
 import { invalid } from "./refusals.ts";
@@ -27,10 +27,10 @@ export function checkStalledCount({ maxStalledCount = 1 }: WorkerOptions): void 
   throw invalid("maxStalledCount", "a number from 0", maxStalledCount);
 }
 
-/** Whether a Worker of BullMQ with these options would never run this job again after a stall. */
-export function forbidsRestart(opts: WorkerOptions, { scheduler }: JobInput): boolean {
+/** Whether a job that has had so many `stalls` must not run again after another one. */
+export function forbidsRestart(opts: WorkerOptions, input: JobInput, stalls: number): boolean {
   if (opts.skipStalledCheck) return true;
-  return (opts.maxStalledCount ?? 1) < 1 && scheduler === undefined;
+  return stalls + 1 > (opts.maxStalledCount ?? Infinity) && input.scheduler === undefined;
 }
 
 /** Whether the attempt before the running one was lost with its Worker. */

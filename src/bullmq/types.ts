@@ -215,6 +215,8 @@ export type BackoffStrategy = (
 /** The option `settings`. */
 export interface AdvancedOptions {
   backoffStrategy?: BackoffStrategy | undefined;
+  /** The hash for the keys of repeatable jobs. Default `"md5"`, which FIPS forbids. */
+  repeatKeyHashAlgorithm?: string | undefined;
 }
 
 /** The option `metrics`, which has no effect. */
@@ -237,7 +239,7 @@ export interface WorkerOptions extends QueueBaseOptions {
   lockDuration?: number | undefined;
   lockRenewTime?: number | undefined;
   maximumRateLimitDelay?: number | undefined;
-  /** With 0, a job fails if its process dies while it runs. With more, it runs again. */
+  /** How often a job runs again after its process has died. By default, etask decides that. */
   maxStalledCount?: number | undefined;
   runRetryDelay?: number | undefined;
   skipLockRenewal?: boolean | undefined;

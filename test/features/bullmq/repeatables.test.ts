@@ -53,6 +53,18 @@ test.each<[JobsOptions, string]>([
   expect(await queue.removeRepeatableByKey(key)).toBe(false);
 });
 
+test("bullmq: repeatKeyHashAlgorithm decides the key of a repeatable job", async () => {
+  const { queueOf, work, keys } = await openRepeatables();
+  const settings = { repeatKeyHashAlgorithm: "sha256" };
+  const queue = queueOf("mail", { settings });
+  await work(async () => {}, { settings }).waitUntilReady();
+  await queue.add("a", 1, { repeat: YEARLY });
+  expect(await keys()).toEqual([
+    "b4665df35c66733932c99a23d8de84760d58c19242fb5a95d76469fbe078670f",
+  ]);
+  expect([await queue.removeRepeatable("a", YEARLY), await keys()]).toEqual([true, []]);
+});
+
 test("bullmq: repeatable jobs and schedulers are listed in BullMQ 5's form", async () => {
   const { queue, add } = await openRepeatables();
   await add({ every: DECADE, key: "every", endDate: new Date(FUTURE) }, { jobId: "x" });

@@ -157,6 +157,26 @@ test("bullmq: with maxStalledCount: 0, a job outlives a long outage of the store
   expect(await world.drive(job.getState())).toBe("completed");
 });
 
+test("bullmq: maxStalledCount: 1 fails a job at its second kill, and records only that start", async () => {
+  const { world, queue, work } = await openCluster();
+  const job = await world.drive(queue.add("scan", {}));
+  const recorded: boolean[] = [];
+  for (const _kill of [1, 2]) {
+    let hasStarted = false;
+    const processor = () => {
+      hasStarted = true;
+      return hang();
+    };
+    const { store } = await work(processor, { maxStalledCount: 1 });
+    await world.until(() => hasStarted);
+    recorded.push(store.commits.some(recordsBegin));
+    store.away = true;
+  }
+  await work(async () => "a third start", { maxStalledCount: 1 });
+  await expect(world.drive(job.waitUntilFinished())).rejects.toThrow(STALLED);
+  expect(recorded).toEqual([false, true]);
+});
+
 test("bullmq: other Workers record no start, and hear of a job that keeps killing them", async () => {
   const { world, queue, work } = await openCluster();
   const job = await world.drive(queue.add("scan", {}));
@@ -165,12 +185,12 @@ test("bullmq: other Workers record no start, and hear of a job that keeps killin
     starts += 1;
     return hang();
   };
-  let current = await work(processor, { maxStalledCount: 2 });
+  let current = await work(processor, {});
   for (let crash = 1; crash <= 3; crash += 1) {
     await world.until(() => starts === crash);
     const { store } = current;
     expect(store.commits.some(recordsBegin)).toBe(false);
-    current = await work(processor, { maxStalledCount: 2 });
+    current = await work(processor, {});
     await world.clock.advance(1_000);
     store.away = true;
   }
