@@ -18,6 +18,7 @@ import type { ComingTasks, QueueScope } from "../task/query/task-set.ts";
 import type { MomentStore } from "../task/read/one-moment.ts";
 import { hasTaskEnded, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
+import { hasBegun } from "../task/records/current.ts";
 import { type StoredSchedule, schedulesIn } from "./change-schedule.ts";
 import { nextUnhandledTick } from "./next-tick.ts";
 import { tickId } from "./run-part.ts";
@@ -52,8 +53,7 @@ export async function readNextRun(
 }
 
 function hasStarted(task: StoredTask): boolean {
-  const { attempt = 0, snoozed = 0 } = task.state ?? {};
-  return attempt + snoozed > 0 || hasTaskEnded(task);
+  return hasBegun(task.state ?? {}) || hasTaskEnded(task);
 }
 
 function* ticksToCome(record: ScheduleRecord): Generator<number> {
