@@ -13,9 +13,9 @@ import { stopAtSignals } from "../base/process/stop-at-signals.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Beat } from "../beat/beat.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
-import { readiedAt } from "../broker/ready-writes.ts";
+import { OwnEnqueues } from "../broker/own-enqueues.ts";
 import { ObservedStore } from "../store/observed-store.ts";
-import type { Revision, Store } from "../store/store.ts";
+import type { Store } from "../store/store.ts";
 import type { Worker } from "../worker/worker.ts";
 
 /** How long `stop` waits for the loop of `runBeside`, which is safe to interrupt. */
@@ -23,13 +23,9 @@ const STOP_MS = 1_000;
 
 /** The workers and Beats of one app in this process. */
 export class Workforce {
-  /** The store through which the app enqueues. Its commits update `enqueuedAt`. */
+  /** The store through which the app enqueues. Its commits update `enqueues`. */
   readonly store: Store;
-  /**
-   * The revision of the app's last commit that put a task into a queue, or 0. A worker learns of
-   * that task from its watch a moment later, and must not let another one go first meanwhile.
-   */
-  enqueuedAt: Revision = 0;
+  readonly enqueues: OwnEnqueues = new OwnEnqueues();
   readonly #clock: Clock;
   /** The timer that posts the app's alerts. It stops with the workers. */
   readonly #alerter: AsyncDisposable | undefined;
@@ -46,9 +42,7 @@ export class Workforce {
     // The outer function gets the parts of each commit, and the inner one their results.
     this.store = new ObservedStore(store, (parts) => {
       if (this.#workers.size === 0) return undefined;
-      return (results) => {
-        this.enqueuedAt = Math.max(this.enqueuedAt, readiedAt(parts, results));
-      };
+      return (results) => this.enqueues.note(parts, results);
     });
     this.#clock = clock;
   }

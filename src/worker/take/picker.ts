@@ -14,8 +14,9 @@
  */
 
 import { isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
+import type { OwnEnqueues } from "../../broker/own-enqueues.ts";
 import { limitsOf } from "../../store/limits.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { isSubqueueKey } from "../../task/keys/limit-keys.ts";
 import {
   idlePrefix,
@@ -99,13 +100,16 @@ export class Picker {
   }
 
   /**
-   * Whether no ordinary task waits that this worker could start. That is certain only if a window
-   * has caught up with revision `since`, and no window has unread ordinary tasks. Tasks that
-   * `step` may pass do not count.
+   * Whether no ordinary task waits that this worker could start. That is certain only if the
+   * windows have caught up with the app's own `enqueues`, and none has unread ordinary tasks. Tasks
+   * that `step` may pass do not count.
    */
-  nothingWaits(since: Revision, step?: ReadyPosition): boolean {
+  nothingWaits(enqueues: OwnEnqueues, step?: ReadyPosition): boolean {
     const followers = this.#sources();
-    if (!followers.some(({ revision }) => revision >= since)) return false;
+    if (!followers.some(({ revision }) => revision >= enqueues.last)) return false;
+    const isBehind = ({ prefix, revision }: TakingSource) =>
+      prefix !== undefined && revision < enqueues.lastIn(prefix);
+    if (followers.some(isBehind)) return false;
     return followers.every(({ queue, window }) => {
       // A task that was left to other workers counts too, so the window must claim it first.
       window.claimAbove?.(IDLE_LEVEL);

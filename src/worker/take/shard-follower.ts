@@ -18,7 +18,7 @@ import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { RangeFollower } from "../../coordination/follower.ts";
 import { afterKey } from "../../store/range.ts";
 import type { Entry, KeyRange, RangePage, Revision, WatchBatch } from "../../store/store.ts";
-import { shardRange } from "../../task/keys/ready-keys.ts";
+import { shardPrefix, shardRange } from "../../task/keys/ready-keys.ts";
 import { type FeedDeps, ReadyFeed } from "./ready-feed.ts";
 import type { ReadyWindow } from "./ready-window.ts";
 import { retrySoon } from "./retry-soon.ts";
@@ -54,6 +54,8 @@ type FirstHead = ShardHead | Promise<ShardHead | undefined>;
 /** Follows one shard. */
 export class ShardFollower {
   readonly queue: string;
+  /** The key prefix of the shard. */
+  readonly prefix: string;
   /** The revision up to which it knows of changes. */
   revision: Revision = 0;
   /** When tasks last left the window without this worker having taken them, and how many. */
@@ -73,6 +75,7 @@ export class ShardFollower {
     this.#initialHead = head;
     this.#deps = deps;
     this.queue = queue;
+    this.prefix = shardPrefix(queue, shard);
     const knows = (entry: ReadyEntry) => this.#admit(entry);
     this.#feed = new ReadyFeed({ ...deps, knows }, shardRange(queue, shard), deps.capacity);
     this.#retrySoon = retrySoon(deps.runtime.clock, deps.changed);

@@ -92,6 +92,8 @@ export interface KindAlternation {
 /** Tasks of one queue that this worker follows. */
 export interface TakingSource {
   readonly queue: string;
+  /** The key prefix of the shard, if the source is one that this worker owns. */
+  readonly prefix?: string;
   readonly window: TakingWindow;
   /** The revision up to which the source has seen the store's changes. */
   readonly revision: Revision;

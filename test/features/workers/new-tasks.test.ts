@@ -129,6 +129,22 @@ test("new tasks: none passes those that its process has just put into the queue"
   expect(ran).toEqual(["urgent", id]);
 });
 
+test("new tasks: none passes one whose shard's watch is behind that of another", async () => {
+  await using world = createWorld();
+  const held = holdStore(TroubledStore);
+  const { work, ran } = await start(world, held.decorate);
+  const isBeside = (id: string) => shardOf(id) === shardOf("first");
+  const ids = [..."abcdefghijklmnop"];
+  const [second, elsewhere] = [ids.find(isBeside), ids.find((id) => !isBeside(id))];
+  held.store.late = shardPrefix("default", shardOf("first"));
+  await work.delayMany([0, 0], (_, at) => ({ id: at === 0 ? elsewhere : "first" }));
+  await world.clock.advance(10);
+  await work.delay(0, { id: second });
+  held.store.late = undefined;
+  await world.until(() => ran.length === 3);
+  expect(ran).toEqual([elsewhere, "first", second]);
+});
+
 test("new tasks: none passes those in a shard that has not been read yet", async () => {
   await using world = createWorld();
   const ran: string[] = [];
