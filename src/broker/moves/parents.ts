@@ -56,10 +56,7 @@ export class Parents {
     this.cacheParent(id, Promise.resolve(parentIn(id, entry)));
   }
 
-  /**
-   * Caches the state that `part` gives task `id`, whose commit is under way. A step that starts in
-   * the same commit may end before the committer learns the result.
-   */
+  /** Caches the state that `part` gives task `id`. Steps that end meanwhile await its commit. */
   noteWriting(id: string, part: Part, committed: Promise<PartResult>): void {
     const asWritten = ({ applied, revision }: PartResult) =>
       parentIn(id, applied ? writtenState(id, part, revision) : undefined);
