@@ -5,11 +5,11 @@
  * sees a change. A job that is due at once is a buffered run of the schedule: it is stored with the
  * change, and waits for the previous job. As in BullMQ, new times remove the job that has not
  * started. With the same times it is edited, since a Worker may take it at any moment. So is a job
- * that was promoted, because its time does not come again.
+ * that was promoted and has not started.
  */
 import { isDeepStrictEqual } from "node:util";
 import { systemClock } from "../base/time/clock.ts";
-import { ScheduleConflictError, type ScheduleView, type TaskView } from "../index.ts";
+import { isEtaskError, ScheduleConflictError, type ScheduleView, type TaskView } from "../index.ts";
 import { checkForStore, newJob } from "./add-jobs.ts";
 import { type JobOwner, jobOf } from "./job.ts";
 import { settingsOf } from "./job-options.ts";
@@ -79,7 +79,7 @@ export async function upsertScheduler(upsert: Upsert): Promise<NextJob> {
   const { queue, input } = upsert;
   checkForStore(queue, input.opts);
   for (let tries = 0; tries < TRIES_MAX; tries += 1) {
-    const next = await tryUpsert(upsert);
+    const next = await tryUpsert(upsert, tries === 0);
     if (next === undefined) continue;
     const repeat = { ...input.repeat, count: upsert.count + 1 };
     return { id: scheduledJobId(input.scheduler, next), input: { ...input, repeat } };
@@ -95,11 +95,15 @@ export function removeScheduler({ app, key }: StoredQueue, scheduler: string): P
 }
 
 /** Returns the time of the next job, or `undefined` if the schedule has changed meanwhile. */
-async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
+async function tryUpsert(upsert: Upsert, isFirstTry: boolean): Promise<number | undefined> {
   const { queue, input } = upsert;
   const { schedules } = queue.app;
   const name = scheduleName(queue.key, input.scheduler);
   const before = await schedules.get(name);
+  if (isFirstTry && !before?.every && Number(before?.lastRun) > systemClock.now()) {
+    await restorePromoted(queue, before as ScheduleView);
+    return undefined;
+  }
   const waiting = before ? await unstartedRuns(upsert, before) : new Map<number, TaskView>();
   const now = systemClock.now();
   const { every } = input.repeat;
@@ -139,6 +143,22 @@ async function tryUpsert(upsert: Upsert): Promise<number | undefined> {
   if (buffered.length > 0) await schedules.startBuffered(name);
   // Only the schedule knows which of its times a promotion has used up.
   return due[0] ?? after?.nextRun?.getTime() ?? next;
+}
+
+/**
+ * As in BullMQ, a pattern starts from the present again. Otherwise each start of an application that
+ * upserts and promotes would use up one more time. An ended job has to make way for its id.
+ */
+async function restorePromoted(queue: StoredQueue, { name, runs }: ScheduleView): Promise<void> {
+  const { tasks, schedules } = queue.app;
+  const ahead = runs.filter(({ tick }) => Number(tick) > systemClock.now());
+  const found = await Promise.all(ahead.map(({ id }) => tasks.get(id)));
+  await queue.removeAll(
+    found.flatMap((task) => (task?.finishedAt && isPromoted(task) ? task : [])),
+  );
+  await schedules.restorePromoted(name).catch((error) => {
+    if (!isEtaskError(error, "SCHEDULE_NOT_FOUND")) throw error;
+  });
 }
 
 function isPromoted({ schedule, createdAt }: TaskView): boolean {

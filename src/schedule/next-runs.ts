@@ -63,6 +63,16 @@ function* ticksToCome(record: ScheduleRecord): Generator<number> {
   }
 }
 
+/** Those of a schedule's ticks that have no task. */
+export async function withoutTasks(
+  store: Store,
+  name: string,
+  ticks: readonly number[],
+): Promise<number[]> {
+  const exist = await Promise.all(ticks.map((tick) => taskExists(store, tickId(name, tick))));
+  return ticks.filter((_, at) => !exist[at]);
+}
+
 async function taskExists(store: Store, id: string): Promise<boolean> {
   const page = await store.range(keyRange(taskKey(id, "spec")), { limit: 1, keysOnly: true });
   return page.entries.length > 0;

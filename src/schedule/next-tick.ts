@@ -57,6 +57,20 @@ export function withoutTick(record: ScheduleRecord, tick: number, now: number): 
   };
 }
 
+/** The ticks after `now` that {@link withoutTick} has used up. */
+export function promotedTicks({ early = [] }: ScheduleRecord, now: number): number[] {
+  return early.filter(([from, to]) => from === to && from > now).map(([tick]) => tick);
+}
+
+/** Undoes {@link withoutTick} for these ticks, whose tasks are gone. */
+export function withTicks(record: ScheduleRecord, ticks: readonly number[], now: number): Change {
+  const early = (record.early ?? []).filter(([from, to]) => from !== to || !ticks.includes(from));
+  const runs = record.runs.filter(({ tick, triggered }) => triggered || !ticks.includes(tick));
+  const first = nextUnhandledTick({ ...record, early }, Math.max(now, record.lastTick ?? 0));
+  const next = Math.min(record.nextTick ?? Infinity, first ?? Infinity);
+  return { ...record, early, runs, ...(Number.isFinite(next) && { nextTick: next }) };
+}
+
 /** Computes the next tick again, from `now` or from the last handled one, if that is later. */
 export function withNextTick<Schedule extends Change>(record: Schedule, now: number): Schedule {
   const { nextTick: _old, early = [], ...rest } = setBack(record, now) ?? record;

@@ -79,7 +79,7 @@ test("bullmq: a promoted job runs now, and the next one has the time after its o
   expect([(await runOne()).id, await delayed()]).toEqual([idInYears(2), [idInYears(3)]]);
 });
 
-test("bullmq: the time of a promoted job does not come again", async () => {
+test("bullmq: the time of a promoted job comes again only after an upsert", async () => {
   const { app, queue, job, delayed, runOne } = await openScheduler();
   await job.promote();
   await queue.upsertJobScheduler("s", YEARLY, { data: 2 });
@@ -88,10 +88,21 @@ test("bullmq: the time of a promoted job does not come again", async () => {
   await queue.remove(String(job.id));
   await app.schedules.pause(NAME);
   await app.schedules.resume(NAME);
+  expect(await delayed()).toEqual([idInYears(2)]);
   for (const data of [2, 3]) {
     const { id } = await queue.upsertJobScheduler("s", YEARLY, { data });
-    expect([id, await delayed()]).toEqual([idInYears(2), [id]]);
+    expect([id, await delayed()]).toEqual([idInYears(1), [id]]);
   }
+});
+
+test("bullmq: starts that each upsert and promote use up only one time", async () => {
+  const { queue, delayed, runOne } = await openScheduler();
+  for (const _start of [1, 2, 3]) {
+    await queue.upsertJobScheduler("s", YEARLY, { data: 1 });
+    await queue.promoteJobs();
+    expect((await runOne()).id).toBe(idInYears(1));
+  }
+  expect(await delayed()).toEqual([idInYears(2)]);
 });
 
 test("bullmq: after a promotion, new times apply from now", async () => {
