@@ -37,7 +37,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   ID_TAKEN: usage("Use another id, or omit it. Run etask tasks get ID to see the existing task."),
   TASK_NOT_FOUND: failed(
     "Run etask tasks list to see the existing tasks. The id of a job of etask/bullmq needs its " +
-      "queue: etask tasks why ID --queue NAME",
+      "queue: etask tasks why ID --queue NAME (in tasks edit, --from-queue)",
   ),
   TASK_RUNNING: failed("Wait for the task to finish. Run etask tasks watch to follow it."),
   CHANGED_SINCE: failed("Review the current state, then repeat the command with the new revision."),

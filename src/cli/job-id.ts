@@ -32,7 +32,9 @@ export async function taskIdIn(
 ): Promise<string> {
   if (queue === undefined) return given;
   const queues = queuesNamed(queue);
-  const ids = [given, ...queues.map((each) => taskIdOf(each, given))].filter(isId);
+  // A job that `schedules trigger` has added has its task's id without the queue.
+  const ofQueue = (each: string) => [taskIdOf(each, given), `${each}.${given}`];
+  const ids = [...new Set([given, ...queues.flatMap(ofQueue)])].filter(isId);
   const tasks = await Promise.all(ids.map((id) => app.tasks.get(id)));
   const found = tasks.flatMap((task) => (task && queues.includes(task.queue) ? task.id : []));
   if (found.length > 1) {
@@ -44,13 +46,32 @@ export async function taskIdIn(
   // The job may have been removed, which `why` can still explain.
   for (const each of queues) {
     if (!(await isQueueOfJobs(app, each))) continue;
-    return given.startsWith(`${each}.`) && isId(given) ? given : taskIdOf(each, given);
+    const id = given.startsWith(`${each}.`) && isId(given) ? given : taskIdOf(each, given);
+    await refuseNextJob(app, id);
+    return id;
   }
   throw new TaskNotFoundError(
     given,
     `No queue ${queue} has it. If that is a queue of etask/bullmq with a prefix of its own, ` +
       `write PREFIX:${queue}. To see the queues, run: etask queues list`,
   );
+}
+
+/** The advice for a name that only BullMQ's API has for a queue; `undefined` for any other. */
+export async function adviceForQueue(app: App, name: string): Promise<string | undefined> {
+  const stored = storedQueueName(DEFAULT_PREFIX, name);
+  if (!(await isQueueOfJobs(app, stored))) return undefined;
+  if ((await app.queues.list()).some(({ queue }) => queue === name)) return undefined;
+  return `The jobs of ${name} are in the queue ${stored}. Repeat the command with that name.`;
+}
+
+/** Explains that the next job of a scheduler, which the application can list, is no task yet. */
+async function refuseNextJob(app: App, id: string): Promise<void> {
+  const [name = "", time] = id.split("@");
+  const nextRun = time === undefined ? undefined : (await app.schedules.get(name))?.nextRun;
+  if (nextRun?.toISOString() !== time || !nextRun) return;
+  const why = `It is the next job of a scheduler, which is stored when it is due, at ${time}.`;
+  throw new TaskNotFoundError(id, `${why} Run: etask schedules get ${name}`);
 }
 
 /** The queues of etask that a name may mean: its name in BullMQ, its qualified name, or etask's. */

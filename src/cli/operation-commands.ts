@@ -24,7 +24,7 @@ import { unlessThrows } from "../base/unless-throws.ts";
 import type { Page } from "../index.ts";
 import { type Cli, storeChoiceOf, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
-import { addQueueOfId, taskIdIn } from "./job-id.ts";
+import { addQueueOfId, adviceForQueue, taskIdIn } from "./job-id.ts";
 import { unstoredAdvice } from "./recorded-app.ts";
 
 /** A run of a command, with the open app. */
@@ -120,7 +120,14 @@ export async function runWithApp(
   // change them. Otherwise, only an operation with `createsStore` creates a missing store.
   const declares = chosen.app !== undefined && chosen.recordedIn === undefined;
   const addsNothing = !declares && !operationOf(name).createsStore;
-  await withApp(cli, { ...chosen, addsNothing }, (app) => use({ cli, app, given: chosen, input }));
+  await withApp(cli, { ...chosen, addsNothing }, async (app) => {
+    for (const queue of [Object(input.filter).queue ?? input.queue ?? []].flat()) {
+      // The command reports a store that fails.
+      const advice = await adviceForQueue(app, queue).catch(() => undefined);
+      if (advice) cli.output.note(advice);
+    }
+    await use({ cli, app, given: chosen, input });
+  });
 }
 
 /** Prints a result with `render`, or else as JSON, with one line per item if it is a page. */

@@ -80,3 +80,29 @@ test("bullmq: the other commands take a job's id too, and why explains a removed
   expect(await tasks("remove", ...job)).toMatchObject({ code: 0 });
   expect((await tasks("why", ...job)).stdout).toContain("It was removed");
 });
+
+test("bullmq: a filter by the name that the application has for a queue says what to use", async () => {
+  const tasks = await storeWith(["bull", "mail", "42"]);
+  const advice = "The jobs of mail are in the queue bull-mail";
+  expect((await tasks("list", "--queue", "mail")).stderr).toContain(advice);
+  expect((await tasks("retry", "--queue", "mail")).stderr).toContain(advice);
+  expect((await tasks("list", "--queue", "bull-mail")).stderr).not.toContain("The jobs of");
+});
+
+test("bullmq: why knows the next job of a scheduler, and one that was triggered", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "etask-job-ids-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const store = `embedded:${folder}`;
+  const ids: string[] = [];
+  {
+    await using app = await createApp({ store, logger: false });
+    const queue = new Queue("mail", { app });
+    ids.push(String((await queue.upsertJobScheduler("yearly", { pattern: "0 0 1 1 *" })).id));
+    await app.schedules.trigger("bull-mail.yearly");
+    ids.push(String((await queue.getWaiting())[0]?.id));
+    await queue.close();
+  }
+  const why = (id = "") => withinAt(store, "tasks", "why", id, "--queue", "mail");
+  expect((await why(ids[0])).stderr).toContain("Run: etask schedules get bull-mail.yearly");
+  expect(await why(ids[1])).toMatchObject({ code: 0 });
+});
