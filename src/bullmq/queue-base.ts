@@ -1,7 +1,7 @@
 /** What Queue, Worker and QueueEvents have in common: a name, an app, events and `close`. */
 import { EventEmitter } from "node:events";
 import { PendingCalls } from "../base/async/pending-calls.ts";
-import { StoreClosedError } from "../index.ts";
+import { isEtaskError, StoreClosedError } from "../index.ts";
 import { type AppInUse, acquireApp } from "./apps.ts";
 import { claimConnection } from "./connections.ts";
 import { asError } from "./errors.ts";
@@ -10,6 +10,7 @@ import { storedQueueName } from "./names.ts";
 import {
   checkNames,
   invalid,
+  logged,
   namesIn,
   type OptionNames,
   refuseUnknown,
@@ -111,6 +112,9 @@ export class QueueBase<
     this.#calls.begin();
     try {
       return await work(await this.#opened);
+    } catch (error) {
+      const size = `etask/bullmq does not support the size of data in the queue ${this.name}.`;
+      throw isEtaskError(error, "PAYLOAD_TOO_LARGE") ? logged(error, size) : error;
     } finally {
       this.#calls.end();
     }

@@ -44,6 +44,8 @@ interface Seen {
   readonly shown: string;
   readonly progress: string | undefined;
   readonly dueAt: number | undefined;
+  /** The number of the last attempt that has lost its Worker. */
+  readonly lost: number | undefined;
   /** Its removal has no event, or it only runs to get its limit; see `limiter.ts`. */
   readonly isSilent: boolean;
 }
@@ -135,7 +137,7 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
     const { state, progress, dueAt } = task;
     const isSilent = isRemoved(task) || (await this.#getsLimit(queue, task));
     const shown = stateOf(task) === "waiting" ? "wait" : stateOf(task);
-    const now = { jobId, state, shown, isSilent, dueAt: dueAt?.getTime() };
+    const now = { jobId, state, shown, isSilent, dueAt: dueAt?.getTime(), lost: lastLost(task) };
     const detail = JSON.stringify(progress?.detail);
     this.#seen.delete(id);
     this.#seen.set(id, { ...now, progress: detail });
@@ -163,17 +165,19 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
   }
 }
 
+function lastLost({ attempts }: TaskView): number | undefined {
+  return attempts.findLast(({ outcome }) => outcome === "worker-lost")?.attempt;
+}
+
 /** Emits the events of a job that has entered a state. */
 function emitState(
   task: TaskView,
   before: Seen | undefined,
   emit: (event: string, args?: object) => void,
 ): void {
-  const { state, error, attempts } = task;
+  const { state, error } = task;
   const prev = before && { prev: before.shown };
-  if (before?.state === "running" && state !== "running") {
-    if (attempts.at(-1)?.outcome === "worker-lost") emit("stalled");
-  }
+  if (before?.state === "running" && (lastLost(task) ?? 0) > (before.lost ?? 0)) emit("stalled");
   if (state === "pending") emit("waiting", prev);
   else if (state === "scheduled") emit("delayed", { delay: task.dueAt?.getTime() });
   else if (state === "running") emit("active", { prev: "waiting" });

@@ -9,6 +9,7 @@
 
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { publish } from "../../base/events/events.ts";
+import { marksOf } from "../../base/values/marks.ts";
 import type { Store } from "../../store/store.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { DEFAULT_QUEUE, takesFrom } from "../../task/keys/names.ts";
@@ -35,8 +36,10 @@ export async function watchLeftQueues(
   signal: AbortSignal,
 ): Promise<void> {
   const taskNamesByQueue = new Map<string, string[]>();
-  for (const { name, queue = DEFAULT_QUEUE } of tasks) {
-    if (!takesFrom(queues, queue))
+  for (const task of tasks) {
+    const { name, queue = DEFAULT_QUEUE } = task;
+    // A layer starts a worker of its own for such a type.
+    if (!takesFrom(queues, queue) && !marksOf(task)?.ownWorker)
       taskNamesByQueue.set(queue, [...(taskNamesByQueue.get(queue) ?? []), name]);
   }
   if (taskNamesByQueue.size === 0) return;

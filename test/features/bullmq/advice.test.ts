@@ -199,3 +199,14 @@ test("bullmq: a job's timeout has no effect, and an invalid warnAfter adds no jo
   await expect(shop.queue.addBulk(jobs)).rejects.toThrow("warnAfter must be");
   expect((await shop.app.tasks.list()).items).toHaveLength(1);
 });
+
+test("bullmq: a Worker does not advise to add the queues of other Workers to it", async () => {
+  const { world, app, work } = await openShop();
+  using left = noteEvents("etask:worker:queue-left");
+  const reports = new Queue("reports", { app });
+  await world.drive(reports.add("monthly", {}));
+  await work(async () => {}, {}, app);
+  await world.clock.advance(5_000);
+  await world.drive(reports.close());
+  expect(left.seen).toEqual([]);
+});

@@ -72,3 +72,13 @@ test("bullmq: the guide's search finds each swallowed refusal once, and no probe
     ].map((line) => expect.stringMatching(line)),
   );
 });
+
+test("bullmq: data that is too large is logged once, too", async () => {
+  const lines = await found(`
+    const app = await open(logger);
+    const queue = new bull.Queue("mail", { app });
+    for (const size of [300_000, 400_000]) await swallow(() => queue.add("a", "x".repeat(size)));
+    await queue.close();
+    await app.close();`);
+  expect(lines).toEqual([expect.stringContaining("the size of data in the queue mail")]);
+});

@@ -3,6 +3,7 @@ import {
   DelayedError,
   type Processor,
   Queue,
+  QueueEvents,
   Worker,
   type WorkerOptions,
 } from "../../../src/bullmq/index.ts";
@@ -247,4 +248,18 @@ test("bullmq: a Worker that starts after the rescue of a job emits stalled for i
   const events = Promise.all([next(worker, "stalled"), next(worker, "completed")]);
   await world.drive(queue.resume());
   expect((await world.drive(events))[0]).toEqual([[job.id, "active"]]);
+});
+
+test("bullmq: QueueEvents emits stalled once, also if the job is put back for a limit", async () => {
+  const { world, queue, work, dieIn } = await openCluster();
+  const events = new QueueEvents("mail", { app: await world.app() });
+  const stalled: unknown[] = [];
+  events.on("stalled", ({ jobId }) => stalled.push(jobId));
+  await world.drive(events.waitUntilReady());
+  const job = await dieIn(() => queue.add("send", {}), {});
+  await world.drive(queue.setGlobalConcurrency(1));
+  await work(async () => "sent", {});
+  await world.drive(next(events, "completed"));
+  await world.drive(events.close());
+  expect(stalled).toEqual([job.id]);
 });

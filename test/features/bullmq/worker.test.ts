@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { DelayedError, type Job, Worker } from "../../../src/bullmq/index.ts";
+import { DelayedError, Job, Worker } from "../../../src/bullmq/index.ts";
 import { gate, next, open } from "./quick.ts";
 
 const fail = async () => Promise.reject(new Error("no"));
@@ -237,4 +237,10 @@ test("bullmq: a deduplication id may be any text", async () => {
   const { queue } = await open();
   const add = () => queue.add("a", { id: 1 }, { deduplication: { id: "name" } });
   expect((await add()).id).toBe((await add()).id);
+});
+
+test("bullmq: Job.fromId takes the queue of a running job", async () => {
+  const { queue, work } = await open();
+  work(async (job) => (await Job.fromId(Object(job).queue, String(job.id)))?.data);
+  expect(await (await queue.add("a", 7)).waitUntilFinished()).toBe(7);
 });
