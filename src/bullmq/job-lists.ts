@@ -66,11 +66,14 @@ export class JobLists {
     map: (task: TaskView) => Item,
   ): Promise<Item[]> {
     return this.#sets.atOneMoment(async (moment) => {
+      // The ids come first, because reads of the past cost more as time passes.
+      const idsOfTypes: string[][][] = [];
+      for (const set of types.map(setOf)) {
+        idsOfTypes.push(set ? await Array.fromAsync(moment.ids(set, slice ?? {})) : []);
+      }
       const items = new Map<string, Item>();
-      for (const type of types) {
-        const set = setOf(type);
-        const pages = set ? moment.ids(set, slice ?? {}) : [];
-        for await (const tasks of this.read(type, pages, moment)) {
+      for (const [index, type] of types.entries()) {
+        for await (const tasks of this.read(type, idsOfTypes[index] ?? [], moment)) {
           for (const task of tasks) items.set(task.id, map(task));
         }
       }
@@ -141,7 +144,7 @@ export class JobLists {
         const tasks = found.filter((task) => task !== undefined);
         start += some.length;
         size = Math.min(size * 4, BATCH_SIZE_MAX, batchSizeLike(tasks));
-        yield tasks.filter((task) => this.#isJobOf(type, task));
+        yield tasks.filter((task) => this.#isJobOf(type, task, moment));
       }
     }
   }
@@ -151,9 +154,11 @@ export class JobLists {
     this.#sets.forget();
   }
 
-  #isJobOf(type: JobType, task: TaskView): boolean {
+  #isJobOf(type: JobType, task: TaskView, moment: Moment | undefined): boolean {
     if (task.name !== this.#key || !task.id.startsWith(this.#prefix) || task.parent) return false;
     if (isRemoved(task)) return false;
+    // It had the type at the moment, and has changed since.
+    if (moment && task.revision > moment.revision) return true;
     // The index decides between `waiting` and `prioritized`, as it does for the counts.
     return STATES_OF_TYPE[stateOf(task)][0] === STATES_OF_TYPE[type][0];
   }

@@ -1,4 +1,5 @@
 /** The tasks of one queue at one revision, so that each is in exactly one set. */
+import type { Revision } from "../../store/store.ts";
 import type { MomentStore } from "../read/one-moment.ts";
 import { isBeingRemoved } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
@@ -25,6 +26,10 @@ export class QueueMoment {
     this.#store = store;
     this.#sets = sets;
     this.#coming = coming;
+  }
+
+  get revision(): Revision {
+    return this.#store.revision;
   }
 
   /** In a large queue without the index of tasks, a count of ended tasks may be older. */

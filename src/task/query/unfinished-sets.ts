@@ -1,7 +1,10 @@
 /** The pending, scheduled and running tasks of a queue, from the keys of their indexes. */
 import { mapConcurrent } from "../../base/async/map-concurrent.ts";
+import { nextTurn } from "../../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
-import { countIn, type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
+import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { countIn, type KeyRange, pagesOf, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry } from "../../store/store.ts";
 import { dueRange, dueTime, idOfDueKey, taskKey } from "../keys/keyspace.ts";
 import { byLane, laneOf, parseByKey } from "../keys/lane-keys.ts";
@@ -29,6 +32,7 @@ import {
   firstSorted,
   isInScope,
   type QueueScope,
+  type SetMember,
   type TaskSet,
 } from "./task-set.ts";
 
@@ -52,6 +56,12 @@ export interface ShortSnooze {
 
 /** The tasks of the highest priority, or all others. */
 type Priorities = "highest" | "lower";
+
+/** A pending task, with its {@link readyOrder}. */
+interface Pending {
+  readonly order: string;
+  readonly member: SetMember;
+}
 
 interface Snoozed {
   readonly id: string;
@@ -77,11 +87,13 @@ export function pendingSet(scope: QueueScope, wanted: Priorities, snooze: ShortS
       return counts.reduce((sum, count) => sum + count, (await snoozed()).length);
     },
     async first(count, reverse) {
-      const read = reverse ? lastOfLane : firstKeys;
-      const lanes = await lanesOf(scope, wanted);
-      const ready = (await mapConcurrent(lanes, (lane) => read(scope, lane, count))).flat();
+      const readKeys = async (lane: KeyRange): Promise<Pending[]> => {
+        const keys = await (reverse ? lastOfLane : firstKeys)(scope, lane, count);
+        return keys.map(({ key }) => ({ order: readyOrder(key), member: idAt(key) }));
+      };
+      const read = count === Infinity ? (lane: KeyRange) => allOfLane(scope, lane) : readKeys;
       const all = [
-        ...ready.map(({ key }) => ({ order: readyOrder(key), member: idAt(key) })),
+        ...(await mapConcurrent(await lanesOf(scope, wanted), read)).flat(),
         // A worker has just taken these, so they are the oldest of their priority.
         ...(await snoozed()).map(({ id, priority }) => {
           return { order: priorityTextOf({ queue, priority, sequence: "" }), member: id };
@@ -91,6 +103,20 @@ export function pendingSet(scope: QueueScope, wanted: Priorities, snooze: ShortS
       return first.map(({ member }) => member);
     },
   };
+}
+
+/** All tasks of a lane. Pages with their values cost less than a read for each id. */
+async function allOfLane({ store, clock }: QueueScope, lane: KeyRange): Promise<Pending[]> {
+  const found: Pending[] = [];
+  const pages = pagesOf(new PageReader(store), lane, { limit: RANGE_LIMIT_MAX });
+  for await (const { entries, more } of pages) {
+    for (const entry of entries) {
+      const member = readOr(entry, decodeReady)?.id;
+      if (member !== undefined) found.push({ order: readyOrder(entry.key), member });
+    }
+    if (more) await nextTurn(clock);
+  }
+  return found;
 }
 
 /** The keys of these priorities in each shard or subqueue that has tasks, a *lane*. */

@@ -9,6 +9,9 @@ import { HistoryLostError } from "../../store/store-errors.ts";
 import { currentRevision } from "./current-revision.ts";
 import { readTask, type StoredTask } from "./task-reader.ts";
 
+/** On a busy store, a long list would otherwise fall further behind with each such read. */
+export const PAST_TASKS_MAX = 200;
+
 /**
  * A store at a recent revision. A read of the past costs more with each later commit, and most
  * records have not changed since. So single records are first read in the present.
@@ -16,6 +19,7 @@ import { readTask, type StoredTask } from "./task-reader.ts";
 export class MomentStore extends PassingStore {
   readonly revision: Revision;
   readonly #present: Store;
+  #pastTasks = 0;
 
   constructor(store: Store, revision: Revision) {
     super(new PastStore(store, async () => revision));
@@ -28,9 +32,12 @@ export class MomentStore extends PassingStore {
     return entry && entry.modRevision <= this.revision ? entry : this.below.get(key);
   }
 
+  /** A task as it was. After {@link PAST_TASKS_MAX} that have changed since, as it is now. */
   async task(id: string): Promise<StoredTask | undefined> {
     const task = await readTask(this.#present, id);
-    return task && task.revision <= this.revision ? task : readTask(this.below, id);
+    if (task && task.revision <= this.revision) return task;
+    this.#pastTasks += 1;
+    return this.#pastTasks <= PAST_TASKS_MAX ? readTask(this.below, id) : task;
   }
 }
 

@@ -1,6 +1,8 @@
 /** A list or count shows one moment, whatever changes between its reads. */
 import { expect, test } from "vitest";
+import type { KeyRange, RangeOptions } from "../../../src/store/store.ts";
 import { HistoryLostError } from "../../../src/store/store-errors.ts";
+import { PAST_TASKS_MAX } from "../../../src/task/read/one-moment.ts";
 import { HOUR, idsOf, LAYOUTS, openCounted } from "./lists/counted.ts";
 import { changeBeforeEachRead, checkMoments, MOVES } from "./lists/moments.ts";
 
@@ -65,4 +67,23 @@ test("bullmq: a list begins anew if the store forgets its moment", async () => {
   };
   const jobs = await queue.getJobs(["waiting", "delayed"]);
   expect([idsOf(jobs), await job.getState()]).toEqual([["only"], "waiting"]);
+});
+
+test("bullmq: a long list has all jobs of its moment, and reads few of them in the past", async () => {
+  await using counted = await openCounted();
+  const { store, queue } = counted;
+  const count = PAST_TASKS_MAX + 50;
+  const jobs = await queue.addBulk(Array(count).fill({ name: "n", data: {} }));
+  let pastReads = 0;
+  const countPastReads = async ({ start }: KeyRange, options?: RangeOptions) => {
+    if (start.startsWith("task/") && options?.revision !== undefined) pastReads += 1;
+  };
+  store.beforeRange = async ({ start }) => {
+    if (!start.startsWith("task/")) return;
+    store.beforeRange = async () => {};
+    for (const { id } of jobs) await counted.app.tasks.edit(`bull-mail.${id}`, { in: HOUR });
+    store.beforeRange = countPastReads;
+  };
+  expect(await queue.getJobs(["waiting"])).toHaveLength(count);
+  expect(pastReads).toBe(PAST_TASKS_MAX);
 });

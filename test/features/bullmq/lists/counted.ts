@@ -19,11 +19,11 @@ const KEPT = { removeOnComplete: { age: 3_600 }, removeOnFail: { age: 3_600 } };
 export class CountingStore extends PassingStore {
   entries = 0;
   bytes = 0;
-  beforeRange = async (_range: KeyRange): Promise<unknown> => undefined;
+  beforeRange = async (_range: KeyRange, _options?: RangeOptions): Promise<unknown> => undefined;
   beforeCommit = async (_parts: readonly Part[]): Promise<unknown> => undefined;
 
   override async range(range: KeyRange, options?: RangeOptions) {
-    await this.beforeRange(range);
+    await this.beforeRange(range, options);
     const page = await super.range(range, options);
     this.entries += page.entries.length;
     this.bytes += sizeOf(page.entries);
