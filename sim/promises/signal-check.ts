@@ -102,8 +102,10 @@ function checkDates(
 ): void {
   for (const ended of waits.flatMap(({ ended }) => ended ?? [])) {
     const life = { from: task.order?.call.from ?? task.from, until: ended.until };
+    // A replay requests later steps at the same instant. The wait itself took time in its own run.
+    const isReplayed = ended.from === ended.until;
     const isOpen = (step: Step) =>
-      step === ended || (step.from <= ended.from && step.until > ended.until);
+      step === ended || (!isReplayed && step.from <= ended.from && step.until > ended.until);
     for (const { name, date } of ended.run.steps.filter(isOpen)) {
       // A date from before the task's creation means now.
       if (date === undefined || date < task.from) continue;
