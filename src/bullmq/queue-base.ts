@@ -114,7 +114,7 @@ export class QueueBase<
       return await work(await this.#opened);
     } catch (error) {
       const size = `etask/bullmq does not support the size of data in the queue ${this.name}.`;
-      throw isEtaskError(error, "PAYLOAD_TOO_LARGE") ? logged(error, size) : error;
+      throw isEtaskError(error) && error.code === "PAYLOAD_TOO_LARGE" ? logged(error, size) : error;
     } finally {
       this.#calls.end();
     }

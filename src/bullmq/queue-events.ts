@@ -44,8 +44,8 @@ interface Seen {
   readonly shown: string;
   readonly progress: string | undefined;
   readonly dueAt: number | undefined;
-  /** The number of the last attempt that has lost its Worker. */
-  readonly lost: number | undefined;
+  /** The number of the last attempt that has lost its Worker, or 0. */
+  readonly lostAttempt: number;
   /** Its removal has no event, or it only runs to get its limit; see `limiter.ts`. */
   readonly isSilent: boolean;
 }
@@ -137,7 +137,14 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
     const { state, progress, dueAt } = task;
     const isSilent = isRemoved(task) || (await this.#getsLimit(queue, task));
     const shown = stateOf(task) === "waiting" ? "wait" : stateOf(task);
-    const now = { jobId, state, shown, isSilent, dueAt: dueAt?.getTime(), lost: lastLost(task) };
+    const now = {
+      jobId,
+      state,
+      shown,
+      isSilent,
+      dueAt: dueAt?.getTime(),
+      lostAttempt: lastLost(task),
+    };
     const detail = JSON.stringify(progress?.detail);
     this.#seen.delete(id);
     this.#seen.set(id, { ...now, progress: detail });
@@ -165,8 +172,8 @@ export class QueueEvents<Result = Untyped> extends QueueBase<
   }
 }
 
-function lastLost({ attempts }: TaskView): number | undefined {
-  return attempts.findLast(({ outcome }) => outcome === "worker-lost")?.attempt;
+function lastLost({ attempts }: TaskView): number {
+  return attempts.findLast(({ outcome }) => outcome === "worker-lost")?.attempt ?? 0;
 }
 
 /** Emits the events of a job that has entered a state. */
@@ -177,7 +184,7 @@ function emitState(
 ): void {
   const { state, error } = task;
   const prev = before && { prev: before.shown };
-  if (before?.state === "running" && (lastLost(task) ?? 0) > (before.lost ?? 0)) emit("stalled");
+  if (before?.state === "running" && lastLost(task) > before.lostAttempt) emit("stalled");
   if (state === "pending") emit("waiting", prev);
   else if (state === "scheduled") emit("delayed", { delay: task.dueAt?.getTime() });
   else if (state === "running") emit("active", { prev: "waiting" });

@@ -146,8 +146,8 @@ async function tryUpsert(upsert: Upsert, isFirstTry: boolean): Promise<number | 
 }
 
 /**
- * As in BullMQ, a pattern starts from the present again. Otherwise each start of an application that
- * upserts and promotes would use up one more time. An ended job has to make way for its id.
+ * As in BullMQ, a pattern starts from the present again. Otherwise each start of an application
+ * that upserts and promotes would use up one more time. An ended job has to make way for its id.
  */
 async function restorePromoted(queue: StoredQueue, { name, runs }: ScheduleView): Promise<void> {
   const { tasks, schedules } = queue.app;
@@ -157,7 +157,7 @@ async function restorePromoted(queue: StoredQueue, { name, runs }: ScheduleView)
     found.flatMap((task) => (task?.finishedAt && isPromoted(task) ? task : [])),
   );
   await schedules.restorePromoted(name).catch((error) => {
-    if (!isEtaskError(error, "SCHEDULE_NOT_FOUND")) throw error;
+    if (!isEtaskError(error) || error.code !== "SCHEDULE_NOT_FOUND") throw error;
   });
 }
 
