@@ -180,6 +180,15 @@ export function sequenceWithin(earlier: string, own: string): string {
 }
 
 /**
+ * Like {@link sequenceWithin}, but the step goes behind the workflows of its millisecond. So one
+ * that wakes does not wait for the steps of all the others, which could use up a nearly full store.
+ */
+export function sequenceOfStep(earlier: string, own: string): string {
+  const head = `${earlier.slice(0, TIME_LENGTH)}ZZ`;
+  return `${head}${own.slice(head.length)}`;
+}
+
+/**
  * Like {@link sequenceWithin}, but the task goes before the others of its millisecond, next to the
  * other steps of the workflow `root`. So workflows that were enqueued together end one after the
  * other, instead of all advancing by one step at a time.

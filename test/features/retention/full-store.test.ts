@@ -72,6 +72,25 @@ describe("a backlog that needs twice the quota ends, and never fills the store",
   });
 });
 
+test.each([6, 7])("workflows of one call end, whatever their random ids; seed %i", async (seed) => {
+  await using world = createWorld(seed);
+  let ended = 0;
+  const child = defineTask({ name: "child", run: () => RESULT });
+  const job = defineTask({
+    name: "job",
+    retention: "1m",
+    async run(_: number, ctx) {
+      for (const as of STEPS) await ctx.run(child, undefined, { as });
+      ended += 1;
+    },
+  });
+  const { app } = await open(world, [job, child]);
+  await world.drive(job.delayMany(range(100)));
+  await world.drive(app.createWorker().start());
+  await world.clock.advance("5m");
+  expect(ended).toBeGreaterThan(20);
+});
+
 test("workers that cannot see each other's writes stay below the quota", async () => {
   await using world = createWorld();
   let ended = 0;
