@@ -3,8 +3,7 @@
  * current entry of each key, the log of changes, and leases.
  */
 
-import { ChangedKeys } from "../changed-keys.ts";
-import type { KeyRange } from "../range.ts";
+import { ChangedKeys, type KeyRange } from "../range.ts";
 import type { Entry, LeaseId, Revision, WatchEvent } from "../store.ts";
 import type { KeyBytes } from "./tables.ts";
 

@@ -6,9 +6,8 @@
  * created the entry, at version 1. A delete of a key that existed has really deleted it. For any
  * other write, only the server knows the event.
  */
-import { ChangedKeys } from "../changed-keys.ts";
 import type { Part } from "../part.ts";
-import { inRange, type KeyRange } from "../range.ts";
+import { ChangedKeys, inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent } from "../store.ts";
 
 /** A revision that this process has written, with the parts that were applied. */

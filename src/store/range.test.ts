@@ -1,6 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { ChangedKeys } from "./changed-keys.ts";
-import { keyRange, prefixRange } from "./range.ts";
+import { ChangedKeys, keyRange, prefixRange } from "./range.ts";
 
 test("among a thousand watches, the keys are listed once and few watches compare them", () => {
   const list = vi.fn(() => ["key/500", "other"]);
