@@ -1,7 +1,7 @@
 import { KeyedMutex } from "../../base/async/keyed-mutex.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { Part } from "../../store/part.ts";
-import type { Entry, PartResult, Revision } from "../../store/store.ts";
+import type { Entry, Revision } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { othersOf, type StateEntry } from "./next-steps.ts";
 import { type ParentSnapshot, parentIn } from "./parent-update.ts";
@@ -56,15 +56,10 @@ export class Parents {
     this.cacheParent(id, Promise.resolve(parentIn(id, entry)));
   }
 
-  /** Caches the state that `part` gives task `id`. Steps that end meanwhile await its commit. */
-  noteWriting(id: string, part: Part, committed: Promise<PartResult>): void {
-    const asWritten = ({ applied, revision }: PartResult) =>
-      parentIn(id, applied ? writtenState(id, part, revision) : undefined);
-    // A parent that is wrongly cached as gone is like any stale entry.
-    this.cacheParent(
-      id,
-      committed.then(asWritten, () => parentIn(id, undefined)),
-    );
+  /** Caches the state that this worker has given task `id` by committing `part` at `revision`. */
+  noteWritten(id: string, part: Part, revision: Revision): void {
+    const state = writtenState(id, part, revision);
+    if (state) this.noteRead(id, state);
   }
 
   /** Caches a parent, such as one that runs in this worker. A rejection would be cached too. */

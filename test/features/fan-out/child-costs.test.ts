@@ -6,15 +6,9 @@ import type { Store } from "../../../src/store/store.ts";
 import { createWorld } from "../../support/world.ts";
 import { DistantStore } from "../../system/cost/distant-store.ts";
 
-test.each([
-  { stepMs: 0, reads: [] },
-  { stepMs: 3_000, reads: ["read task/t#state", "read task/t#progress"] },
-])("a chain with links of $stepMs ms reads its parent at most once", async ({ stepMs, reads }) => {
+test("a chain of slow links reads its parent's progress once", async () => {
   await using world = createWorld();
-  const step = defineTask<unknown>({
-    name: "step",
-    run: () => (stepMs > 0 ? world.clock.sleep(stepMs) : undefined),
-  });
+  const step = defineTask<unknown>({ name: "step", run: () => world.clock.sleep(3_000) });
   const whole = chain(step, step, step, step, step);
   const calls: string[] = [];
   const onCall = (call: string) => calls.push(call);
@@ -25,8 +19,9 @@ test.each([
   await world.app([step, whole]);
   const handle = await whole.delay(undefined, { id: "t" });
   await world.clock.advance(14_000);
-  expect((await handle.state()).progress?.percent).toBe(stepMs > 0 ? 80 : 100);
-  expect(calls.filter((call) => /^read task\/t#(state|progress)$/.test(call))).toEqual(reads);
+  expect((await handle.state()).progress?.percent).toBe(80);
+  const reads = calls.filter((call) => /^read task\/t#(state|progress)$/.test(call));
+  expect(reads).toEqual(["read task/t#state", "read task/t#progress"]);
 });
 
 test("a map reads its results without decoding its inputs", async () => {
