@@ -73,10 +73,10 @@ function methodsText(noun: string, app: App): string[] {
   // `app.store` is the raw store, and has nothing to do with `etask store`.
   if (typeof group !== "object" || noun === "store") return [];
   const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
-  const files = ["app/tasks-and-workers", "broker/queues", "broker/limits"];
+  const files = ["app/tasks-and-workers", "broker/queues", "broker/limits", "schedule/schedules"];
   const source = files.map((file) => textOf(`src/${file}.ts`)).join("\n");
   const isInternal = (name: string) =>
-    new RegExp(`@internal.*\\n +(async )?${name}\\(`).test(source);
+    new RegExp(`@internal.*\\n(   \\*.*\\n)* +(async )?${name}\\(`).test(source);
   const names = own.filter((name) => name !== "constructor" && !isInternal(name));
   return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
 }
