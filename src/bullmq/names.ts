@@ -1,5 +1,12 @@
 /** The names of jobs and schedulers, from BullMQ's to etask's and back. */
-export { idPart, scheduleName, storedQueueName, taskIdOf } from "../base/values/job-names.ts";
+export {
+  DEFAULT_PREFIX,
+  idPart,
+  scheduleName,
+  scheduleOfTask,
+  storedQueueName,
+  taskIdOf,
+} from "../base/values/job-names.ts";
 
 /** The id of the job that a scheduler adds for a time. */
 export function scheduledJobId(scheduler: string, time: number): string {
@@ -9,11 +16,6 @@ export function scheduledJobId(scheduler: string, time: number): string {
 /** The time in the id of a scheduler's job. */
 export function scheduledTimeOf(jobId: string): number {
   return Number(jobId.slice(jobId.lastIndexOf(":") + 1));
-}
-
-/** The name of the schedule that adds this task, if one does. */
-export function scheduleOfTask(taskId: string): string | undefined {
-  return taskId.includes("@") ? taskId.slice(0, taskId.indexOf("@")) : undefined;
 }
 
 /** The id of a task's job. `origin` has the names from its input. */

@@ -6,7 +6,7 @@ import { type AppInUse, acquireApp } from "./apps.ts";
 import { claimConnection } from "./connections.ts";
 import { asError } from "./errors.ts";
 import { refuseMembers } from "./missing.ts";
-import { storedQueueName } from "./names.ts";
+import { DEFAULT_PREFIX, storedQueueName } from "./names.ts";
 import {
   checkNames,
   invalid,
@@ -70,7 +70,7 @@ export class QueueBase<
     if (typeof name !== "string" || !name) throw invalid("The queue's name", "a text", name);
     if (backendFactory !== undefined) throw unsupported("backendFactory");
     checkNames(opts, names);
-    const prefix = opts.prefix ?? "bull";
+    const prefix = opts.prefix ?? DEFAULT_PREFIX;
     this.name = name;
     this.opts = { ...opts, prefix };
     this.qualifiedName = `${prefix}:${name}`;

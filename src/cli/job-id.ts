@@ -5,11 +5,14 @@
 import type { Command } from "commander";
 import type { App } from "../app/app.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { storedQueueName, taskIdOf } from "../base/values/job-names.ts";
+import {
+  DEFAULT_PREFIX,
+  scheduleOfTask,
+  storedQueueName,
+  taskIdOf,
+} from "../base/values/job-names.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { isId, isQueue } from "../task/keys/names.ts";
-
-const DEFAULT_PREFIX = "bull";
 
 /** Adds the flag whose value {@link taskIdIn} takes. */
 export function addQueueOfId(command: Command): void {
@@ -67,9 +70,10 @@ export async function adviceForQueue(app: App, name: string): Promise<string | u
 
 /** Explains that the next job of a scheduler, which the application can list, is no task yet. */
 async function refuseNextJob(app: App, id: string): Promise<void> {
-  const [name = "", time] = id.split("@");
-  const nextRun = time === undefined ? undefined : (await app.schedules.get(name))?.nextRun;
-  if (nextRun?.toISOString() !== time || !nextRun) return;
+  const name = scheduleOfTask(id);
+  if (name === undefined) return;
+  const time = (await app.schedules.get(name))?.nextRun?.toISOString();
+  if (id !== `${name}@${time}`) return;
   const why = `It is the next job of a scheduler, which is stored when it is due, at ${time}.`;
   throw new TaskNotFoundError(id, `${why} Run: etask schedules get ${name}`);
 }

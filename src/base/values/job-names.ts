@@ -10,6 +10,9 @@
  */
 import { createHash } from "node:crypto";
 
+/** The prefix of a queue whose options name none. */
+export const DEFAULT_PREFIX = "bull";
+
 const KEY_LENGTH_MAX = 48;
 const SCHEDULER_LENGTH_MAX = 50;
 const ID_LENGTH_MAX = 140;
@@ -48,4 +51,9 @@ export function taskIdOf(key: string, jobId: string): string {
   const [, scheduler, time] = /^repeat:(.*):([1-9]\d{0,13})$/s.exec(jobId) ?? [];
   if (scheduler === undefined) return `${key}.${idPart(jobId)}`;
   return `${scheduleName(key, scheduler)}@${new Date(Number(time)).toISOString()}`;
+}
+
+/** The name of the schedule that adds this task, if one does. */
+export function scheduleOfTask(taskId: string): string | undefined {
+  return taskId.includes("@") ? taskId.slice(0, taskId.indexOf("@")) : undefined;
 }

@@ -5,6 +5,7 @@
 import { type AppOptions, createApp, InvalidOptionsError, isEtaskError } from "../../index.ts";
 import { appOptionsFor } from "../apps.ts";
 import { asError } from "../errors.ts";
+import { DEFAULT_PREFIX } from "../names.ts";
 import { Queue } from "../queue.ts";
 import { asTrial, invalid, refuseUnknown } from "../refusals.ts";
 import { keepOf } from "../stored-job.ts";
@@ -57,7 +58,7 @@ export async function moveJobs(
   options: MoveJobsOptions,
 ): Promise<MoveReport> {
   requireArguments(direction, names, options);
-  const { connection, prefix = "bull", defaultJobOptions: defaults = {} } = options;
+  const { connection, prefix = DEFAULT_PREFIX, defaultJobOptions: defaults = {} } = options;
   const appOptions = options.appOptions ?? appOptionsFor(storeUrl());
   await using app = await createApp(appOptions);
   const opened: Queue[] = [];
