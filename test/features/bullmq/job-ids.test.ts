@@ -23,6 +23,12 @@ async function storeWith(...jobs: (readonly [string, string, string])[]) {
   return (...args: string[]) => withinAt(store, "tasks", ...args);
 }
 
+/** Runs the command that a message advises. */
+function follow(store: string, message: string) {
+  const [, command = ""] = /Run: etask (.+)$/m.exec(message) ?? [];
+  return withinAt(store, ...command.split(" "));
+}
+
 test("bullmq: why finds a job by its own id, with each name of its queue", async () => {
   const tasks = await storeWith(
     ["bull", "mail", "42"],
@@ -103,6 +109,24 @@ test("bullmq: why knows the next job of a scheduler, and one that was triggered"
     await queue.close();
   }
   const why = (id = "") => withinAt(store, "tasks", "why", id, "--queue", "mail");
-  expect((await why(ids[0])).stderr).toContain("Run: etask schedules get bull-mail.yearly");
+  const { stderr } = await why(ids[0]);
+  expect(stderr).toContain("Run: etask schedules get bull-mail.yearly");
+  const shown = await follow(store, stderr);
+  expect(shown).toMatchObject({ code: 0, stdout: expect.stringContaining("0 0 1 1 *") });
   expect(await why(ids[1])).toMatchObject({ code: 0 });
+});
+
+test("bullmq: a paused scheduler's next job is promoted after the advised command", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "etask-job-ids-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const store = `embedded:${folder}`;
+  await using app = await createApp({ store, logger: false });
+  const queue = new Queue("mail", { app });
+  const job = await queue.upsertJobScheduler("yearly", { pattern: "0 0 1 1 *" });
+  await app.schedules.pause("bull-mail.yearly");
+  const refusal = await job.promote().then(String, (error) => error.message);
+  expect(await follow(store, refusal)).toMatchObject({ code: 0 });
+  await job.promote();
+  expect((await queue.getWaiting()).map(({ id }) => id)).toEqual([job.id]);
+  await queue.close();
 });
