@@ -159,6 +159,8 @@ export interface Due {
   readonly dueAt: number | undefined;
   /** Set if `dueAt` is a fixed date, and not a delay from the time of this change. */
   readonly dated?: boolean | undefined;
+  /** Set if a person has given `dueAt` to a task that existed already. */
+  readonly isRescheduled?: boolean;
 }
 
 /**
@@ -168,17 +170,18 @@ export interface Due {
 export function waitingState(
   from: Origin,
   at: number,
-  { dueAt, dated }: Due,
+  { dueAt, dated, isRescheduled }: Due,
   changes?: SharedChanges,
 ): WaitingState {
+  const chosen = isRescheduled && dueAt !== undefined && { rescheduledTo: dueAt };
   if (from.state === "scheduled" && from.deferred) {
     const deferral = deferredUntil(dueAt, at + DEFERRED_CHECK_MS, from.deferred.loop);
-    return toScheduled(from, at, { ...changes, ...deferral });
+    return toScheduled(from, at, { ...changes, ...deferral, ...chosen });
   }
   if (dueAt === undefined) return toPending(from, at, changes);
   // compat(data): a Beat before 0.5.0 leaves `deferred` in a run that it starts.
   const due = { dueAt, dated: dated ? 1 : undefined, deferred: undefined };
-  return toScheduled(from, at, { ...changes, ...due });
+  return toScheduled(from, at, { ...changes, ...due, ...chosen });
 }
 
 /**
