@@ -7,6 +7,7 @@ import * as agents from "../../../src/ai/index.ts";
 import { uiMessageOf } from "../../../src/ai/message.ts";
 import { approvalSignal, chatChunks } from "../../../src/client/chat-stream.ts";
 import * as etask from "../../../src/index.ts";
+import { useThirdLayout } from "../../support/first-layout.ts";
 import { createWorld } from "../../support/world.ts";
 import { textChunks } from "./mock-model.ts";
 import { eventsOf } from "./support.ts";
@@ -27,6 +28,8 @@ export interface Plan {
   readonly state: "approved" | "finished";
   /** The parts of the first response, besides that other call. */
   readonly parts?: readonly object[];
+  /** The previous release will open the store later, so the store must have its layout. */
+  readonly isStoreShared?: boolean;
 }
 
 export const CURRENT: Release = { ...etask, ...agents };
@@ -93,6 +96,7 @@ function tasksOf(release: Release, code: Code, usual: object, ran: unknown[], sa
 export async function startDeployed(code: Code, plan: Plan, release = CURRENT) {
   const { state, parts = callOf("pay", { to: "Bob" }) } = plan;
   const world = createWorld();
+  if (plan.isStoreShared) await world.drive(useThirdLayout(world.storage.open()));
   const model = modelOf([...parts, ...callOf("gate", {})]);
   const usual = {
     model,

@@ -119,7 +119,8 @@ describe.each(["current", PREVIOUS_RELEASE, "0.8.0", "0.7.0", "0.6.0", "0.5.0"])
 );
 
 test("an older worker that takes over a turn runs the defaults that were approved", async () => {
-  await using turn = await startDeployed(plain(paying(100)), { state: "approved" });
+  const plan = { state: "approved", isStoreShared: true } as const;
+  await using turn = await startDeployed(plain(paying(100)), plan);
   await turn.deploy(plain(paying(900)), releases[PREVIOUS_RELEASE]);
   await turn.approve();
   expect(turn.ran).toEqual([BOB]);

@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { listen } from "../../../src/base/events/events.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
+import { ORIGIN } from "../../../src/task/define/internal-members.ts";
 import { defineTask, type RegisteredTask } from "../../../src/task/define/task.ts";
 import { makeDirectory } from "../../stores/embedded/directory.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
@@ -63,10 +64,10 @@ test("loading: a module that needs more memory than the runner has", async () =>
 test("loading: a module that is not there, and a task of unknown origin", async () => {
   const module = "/nowhere/tasks.js";
   const lost = defineTask({ name: "lost", isolate: { kind: "process", module }, run: () => 1 });
-  Object.defineProperty(lost, "origin", { value: "" });
+  Object.defineProperty(lost, ORIGIN, { value: "" });
   expect((await refusal(lost)).message).toContain(`module ${module} was not found`);
   const orphan = defineTask({ name: "orphan", isolate: "thread", run: () => 1 });
-  Object.defineProperty(orphan, "origin", { value: "" });
+  Object.defineProperty(orphan, ORIGIN, { value: "" });
   expect((await refusal(orphan)).message).toContain("the module that defines it is unknown");
 });
 
