@@ -17,6 +17,14 @@ test("ci: the files that ci-set.mjs names exist", () => {
   expect(gone).toEqual([]);
 });
 
+// The chat example's test links both copies, whose types are compatible only within one version.
+test("ci: the examples' packages have the same version of ai as etask", () => {
+  const versionIn = (path: string) => JSON.parse(textOf(path)).packages["node_modules/ai"].version;
+  expect(versionIn("test/repo/demo/packages/package-lock.json")).toBe(
+    versionIn("package-lock.json"),
+  );
+});
+
 test.for(Object.entries(GUARANTEES))("ci: it runs the tests that guard %s", ([page, guards]) => {
   const text = textOf(page).replace(/\s+/g, " ");
   expect(Object.keys(guards).filter((quote) => !text.includes(quote))).toEqual([]);
