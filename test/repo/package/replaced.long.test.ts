@@ -153,15 +153,22 @@ test.each([
 
 test("an agent serves its first call, and ends when it cannot register again", async () => {
   const report = await runInRelease(`
+    import { openStore } from "etask";
     import { rpcTask, serveAgent } from "etask/tasks/rpc";
     const ping = rpcTask({ name: "ping", agent: "node", method: "ping" });
     const app = await createApp({ store, tasks: [ping], logger: false });
     await app.createWorker().start();
     const methods = { ping: () => "pong" };
-    const agent = await serveAgent({ store, name: "node", methods, leaseTtl: "15s" });
+    const own = await openStore(store);
+    const started = once(process, "worker");
+    const agent = await serveAgent({ store: own, name: "node", methods, leaseTtl: "15s" });
+    const [leaseThread] = await started;
     const ended = codeOf(agent.run());
     remove();
     const result = await (await ping.delay()).result();
+    // An agent that registers before its lease thread has ended needs no new one, so delay it.
+    const [get, exited] = [own.get.bind(own), once(leaseThread, "exit")];
+    own.get = (...args) => exited.then(() => get(...args));
     await revoke(app, "agent");
     finish({ result, code: await ended });`);
   expect(report).toEqual({ result: "pong", code: "PACKAGE_REPLACED" });
