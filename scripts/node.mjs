@@ -2,7 +2,7 @@
 // program. It comes from the npm package `node`, so only npm is needed.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { isMain, Refusal, ROOT, run, runMain, say } from "./setup.mjs";
+import { exclusively, isMain, Refusal, ROOT, run, runMain, say } from "./setup.mjs";
 
 /**
  * The folder with the program `node` of a release line such as `26`; installed into `.cache/node/`
@@ -15,20 +15,18 @@ import { isMain, Refusal, ROOT, run, runMain, say } from "./setup.mjs";
 export async function findNode(line, name = "node") {
   const location = join(ROOT, ".cache", name, String(line));
   const folder = join(location, "node_modules", ...(name === "node" ? ["node", "bin"] : [".bin"]));
-  if (existsSync(join(folder, name))) return folder;
-  const args = [
-    "install",
-    "--prefix",
-    location,
-    "--no-save",
-    "--loglevel=error",
-    `${name}@${line}`,
-  ];
-  // npm's output goes to stderr, because callers read the path from stdout.
-  const code = await run("npm", args, { stdio: ["ignore", 2, 2] });
-  if (code !== 0 || !existsSync(join(folder, name))) {
-    throw new Refusal(`${name} ${line} could not be installed from the npm registry.`);
-  }
+  const program = join(folder, name);
+  // Test files that run side by side need the same program.
+  await exclusively(`${name}@${line}`, async () => {
+    if (existsSync(program)) return;
+    const options = ["--prefix", location, "--no-save", "--loglevel=error"];
+    const args = ["install", ...options, `${name}@${line}`];
+    // npm's output goes to stderr, because callers read the path from stdout.
+    const code = await run("npm", args, { stdio: ["ignore", 2, 2] });
+    if (code !== 0 || !existsSync(program)) {
+      throw new Refusal(`${name} ${line} could not be installed from the npm registry.`);
+    }
+  });
   return folder;
 }
 

@@ -84,7 +84,7 @@ export async function installIn(folder, what, ...options) {
  * @param {string} name
  * @param {() => Promise<void>} work
  */
-async function exclusively(name, work) {
+export async function exclusively(name, work) {
   const lock = join(".cache/locks", encodeURIComponent(name));
   const path = join(ROOT, lock);
   mkdirSync(dirname(path), { recursive: true });
