@@ -1,19 +1,22 @@
 /** The commands find a job by the id and the queue that its application knows. */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Queue } from "../../../src/bullmq/index.ts";
 import { createApp } from "../../../src/index.ts";
+import { makeDirectory } from "../../stores/embedded/directory.ts";
 import { withinAt } from "../cli/within.ts";
 
 const HOUR = 3_600_000;
 
+/** The URL of an empty store, which is removed after the test. */
+async function newStore() {
+  const folder = await makeDirectory();
+  onTestFinished(() => folder[Symbol.asyncDispose]());
+  return `embedded:${folder.directory}`;
+}
+
 /** A store with delayed jobs, each given by prefix, queue and id. Its name is all three. */
 async function storeWith(...jobs: (readonly [string, string, string])[]) {
-  const folder = await mkdtemp(join(tmpdir(), "etask-job-ids-"));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  const store = `embedded:${folder}`;
+  const store = await newStore();
   await using app = await createApp({ store, logger: false });
   for (const [prefix, name, jobId] of jobs) {
     const queue = new Queue(name, { app, prefix });
@@ -96,9 +99,7 @@ test("bullmq: a filter by the name that the application has for a queue says wha
 });
 
 test("bullmq: why knows the next job of a scheduler, and one that was triggered", async () => {
-  const folder = await mkdtemp(join(tmpdir(), "etask-job-ids-"));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  const store = `embedded:${folder}`;
+  const store = await newStore();
   const ids: string[] = [];
   {
     await using app = await createApp({ store, logger: false });
@@ -117,9 +118,7 @@ test("bullmq: why knows the next job of a scheduler, and one that was triggered"
 });
 
 test("bullmq: a paused scheduler's next job is promoted after the advised command", async () => {
-  const folder = await mkdtemp(join(tmpdir(), "etask-job-ids-"));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  const store = `embedded:${folder}`;
+  const store = await newStore();
   await using app = await createApp({ store, logger: false });
   const queue = new Queue("mail", { app });
   const job = await queue.upsertJobScheduler("yearly", { pattern: "0 0 1 1 *" });
