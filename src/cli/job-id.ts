@@ -73,7 +73,7 @@ async function refuseNextJob(app: App, id: string): Promise<void> {
   const name = scheduleOfTask(id);
   if (name === undefined) return;
   const time = (await app.schedules.get(name))?.nextRun?.toISOString();
-  if (id !== `${name}@${time}`) return;
+  if (time === undefined || id !== `${name}@${time}`) return;
   const why = `It is the next job of a scheduler, which is stored when it is due, at ${time}.`;
   throw new TaskNotFoundError(id, `${why} Run: etask schedules get ${name}`);
 }

@@ -115,6 +115,7 @@ test("bullmq: why knows the next job of a scheduler, and one that was triggered"
   const shown = await follow(store, stderr);
   expect(shown).toMatchObject({ code: 0, stdout: expect.stringContaining("0 0 1 1 *") });
   expect(await why(ids[1])).toMatchObject({ code: 0 });
+  expect((await why("bull-mail.gone@undefined")).stderr).not.toContain("next job");
 });
 
 test("bullmq: a paused scheduler's next job is promoted after the advised command", async () => {
