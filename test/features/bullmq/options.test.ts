@@ -165,6 +165,22 @@ test("bullmq: with keepLastIfActive, only replace moves a delayed job", async ()
   expect(await queue.getDelayedCount()).toBe(1);
 });
 
+test("bullmq: with keepLastIfActive, a waiting job gets the last data and timestamp", async () => {
+  const { queue } = await open();
+  const deduplication = { id: "d", keepLastIfActive: true };
+  await queue.add("a", "first", { deduplication, timestamp: 1_000 });
+  await queue.add("a", "last", { deduplication, timestamp: 2_000 });
+  expect(await queue.getWaiting()).toMatchObject([{ data: "last", timestamp: 2_000 }]);
+});
+
+test("bullmq: a promoted job has no delay in its options", async () => {
+  const { queue } = await open();
+  const job = await queue.add("a", {}, { delay: HOUR });
+  expect(await queue.getDelayed()).toMatchObject([{ delay: HOUR, opts: { delay: HOUR } }]);
+  await job.promote();
+  expect(await queue.getWaiting()).toMatchObject([{ delay: 0, opts: { delay: 0 } }]);
+});
+
 test("bullmq: the refusal of too long a delay names the delay", async () => {
   const { queue } = await open();
   const year = 365 * 86_400_000;
